@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from tests.support.kafka_peer import EARLIER, kafka_libs, programs
+from tests.support.kafka_peer import kafka_libs, programs
 from tests.support.processes import end_of
 
 
@@ -15,7 +15,7 @@ class Client:
     """Give it jobs of BenchClient.java one at a time; what a job measured comes back by name."""
 
     def __init__(self, directory: Path) -> None:
-        command = ["java", "-Xms1g", "-Xmx1g", "-cp", f"{programs(EARLIER)}:{kafka_libs(EARLIER)}/*", "BenchClient"]
+        command = ["java", "-Xms1g", "-Xmx1g", "-cp", f"{programs()}:{kafka_libs()}/*", "BenchClient"]
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
         )

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from protocol.ids import uuid_to_string
 from tests.support.apache_kafka import CLUSTER_ID, MEASURED
-from tests.support.kafka_peer import EARLIER, kafka_libs
+from tests.support.kafka_peer import kafka_libs
 from tests.support.netns import Network
 from tests.support.node import ROOT
 from tests.support.ports import free_ports
@@ -39,7 +39,7 @@ def barnabas(job: str, arguments: Sequence[str], jvm: Sequence[str]) -> list[str
 
 
 def kafka(job: str, arguments: Sequence[str], jvm: Sequence[str]) -> list[str]:
-    java = ["java", *jvm, "-cp", f"{kafka_libs(EARLIER)}/*"]
+    java = ["java", *jvm, "-cp", f"{kafka_libs()}/*"]
     return [*java, "kafka.Kafka", *arguments] if job == "serve" else [*java, "kafka.tools.StorageTool", job, *arguments]
 
 

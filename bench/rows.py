@@ -27,6 +27,9 @@ IDLE_S: Final = 5.0
 LINES: Final = 30_000
 """A round of counting words: 100 B each, some fifteen words."""
 
+CPU_BAR: Final = 0.35
+"""Of Apache Kafka's processor time, for records that are not compressed."""
+
 TRANSACTIONS: Final = {1: 2000, 10: 2000, 1000: 400}
 """Records of each, 100 B, to how many there are in a round."""
 LOG_TRANSACTIONS: Final = 8000
@@ -48,7 +51,7 @@ def _throughput_row(size_name: str, producer: str, partitions: int, servers: Ser
     """A new topic is filled and then read once from its beginning."""
     size, count = SIZES[size_name]
     settings = [f"{key}={value}" for key, value in PRODUCERS[producer].items()]
-    cpu_bar = 0.9 if producer == "lz4" else 0.7 if servers is Servers.NODES else 0.8
+    cpu_bar = 0.6 if producer == "lz4" else CPU_BAR
 
     def measure(job: Job) -> Figures:
         records = int(count * job.scale)
@@ -70,7 +73,7 @@ def _throughput_row(size_name: str, producer: str, partitions: int, servers: Ser
         "produce": Figure("MB/s", 1.0, higher_is_better=True),
         "produce, CPU": Figure("s/GB", cpu_bar),
         "consume": Figure("MB/s", 1.0, higher_is_better=True),
-        "consume, CPU": Figure("s/GB", 0.6 if servers is Servers.NODES else 0.8),
+        "consume, CPU": Figure("s/GB", cpu_bar),
     }
     prefix = "TLS 1.3: " if servers is Servers.SECURED else ""
     name = f"{prefix}{size_name}, {producer}, {partitions} partition{'s' if partitions > 1 else ''}"

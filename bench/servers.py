@@ -16,7 +16,6 @@ import psutil
 
 from tests.support.apache_kafka import MEASURED, ApacheKafka
 from tests.support.certificates import Authority
-from tests.support.kafka_peer import EARLIER
 from tests.support.key_stores import key_store, properties_of, trust_store
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
@@ -109,7 +108,7 @@ class Kafka:
     replicas = 1
 
     def __init__(self, directory: Path, stores: Stores | None = None) -> None:
-        self._kafka = ApacheKafka(directory, properties=INTERNAL_TOPICS, heap="1g", jvm=MEASURED, version=EARLIER)
+        self._kafka = ApacheKafka(directory, properties=INTERNAL_TOPICS, heap="1g", jvm=MEASURED)
         if stores is not None:
             controller = f"127.0.0.1:{self._kafka.controller_port}"
             self._kafka.properties |= stores.of_server(self._kafka.bootstrap, controller)

@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
-from tests.support.kafka_peer import EARLIER, kafka_libs, programs
+from tests.support.kafka_peer import kafka_libs, programs
 
 INTERVAL_S = 0.005
 DEADLINE_S = 180.0
@@ -53,7 +53,7 @@ class JavaClient:
 
     def __init__(self, directory: Path) -> None:
         self._register = directory / "register"
-        command = ["java", "-Xms256m", "-Xmx256m", "-cp", f"{programs(EARLIER)}:{kafka_libs(EARLIER)}/*", "StallClient"]
+        command = ["java", "-Xms256m", "-Xmx256m", "-cp", f"{programs()}:{kafka_libs()}/*", "StallClient"]
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
         )

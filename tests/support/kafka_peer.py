@@ -36,7 +36,7 @@ OLDEST = {"2.2.2": ("org.apache.kafka:kafka_2.12:2.2.2", "org.apache.zookeeper:z
 LACKING = {VERSION: ("connect-file", "connect-mirror")}
 """What Maven Central does not have of a release."""
 EARLIER = "4.3.1"
-"""The newest release with connectors, and the one beside which all published figures were measured."""
+"""The newest release with connectors."""
 COMPILE_DEADLINE_S = 300
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -47,8 +47,9 @@ PROGRAMS = {
         "tests/oracle/security/*.java",
         "tests/cluster/**/*.java",
         "tests/ecosystem/*.java",
+        "bench/*.java",
     ),
-    EARLIER: ("tests/ecosystem/*.java", "bench/*.java", "tests/oracle/storage/*.java"),
+    EARLIER: ("tests/ecosystem/*.java", "tests/oracle/storage/*.java"),
     "3.6.2": ("tests/ecosystem/WordsAndPairs.java",),
 }
 """Patterns of what is compiled with a version."""
