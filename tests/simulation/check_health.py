@@ -18,14 +18,14 @@ RECOVERY_S: Final = 90.0
 class HealthCheck(Check):
     async def recover(self) -> None:
         world = self.world
-        await self._until(self._why_not_healthy)
+        await self._until(self.why_not_healthy)
         await self._stop(world.writers)
         world.is_under_load = False
         await self._until(lambda: self._why_not_read(world.consumers))
         await self._stop(world.copiers)
         await self._until(lambda: self._why_not_read(world.readers))
         await self._until(world.topic_check.why_not_gone)
-        await self._until(self._why_not_healthy)
+        await self._until(self.why_not_healthy)
         await self._stop((*world.readers, *world.table_readers))
         world.say("healthy")
 
@@ -44,7 +44,7 @@ class HealthCheck(Check):
                 raise Violation(reason)
             await self.world.sleep(0.2)
 
-    def _why_not_healthy(self) -> str:
+    def why_not_healthy(self) -> str:
         nodes = list(running(self.world.machines))
         if len(nodes) < len(self.world.machines):
             failures = [each for machine in self.world.machines for each in machine.start_failures[-1:]]

@@ -7,6 +7,7 @@ whatever reason, are started again after a moment, as a supervisor would.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
@@ -21,7 +22,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 from tests.simulation.clients import Client
 from tests.simulation.machine import Machine
-from tests.simulation.plan import Plan
+from tests.simulation.plan import LAST_REPLICA_FAULTS, Plan
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -36,12 +37,13 @@ WITH_VOTERS: Final = ("add_voter", "add_voter", "remove_voter")
 WITH_POWER: Final = ("power_cut", "power_cut", "power_cut_leader", "power_cut_coordinator", "power_cut_all")
 WITH_ELIGIBLE_LEADERS: Final = ("end_in_turn", "end_in_turn")
 HELP: Final = {
-    "faults": ("kill", "isolate"),
+    "faults": ("kill", "isolate", "last_loses_power"),
+    "last_loses_power": ("last_loses_power",),
     "leader changes": ("kill_leader", "isolate_leader", "depose"),
     "coordinator changes": ("kill_coordinator", "isolate_coordinator"),
 }
 """What brings about that of which there is not enough."""
-ALL: Final = (*ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS)
+ALL: Final = (*ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *LAST_REPLICA_FAULTS)
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
 CALM_S_MAX: Final = 60.0
@@ -54,6 +56,7 @@ class Faults:
         self._rng = world.rng
         self._restart_at: dict[int, float] = {}
         self._is_over = False
+        self._power_goes_at = 0.0
         self._kinds = world.plan.kinds or _kinds(world.plan)
 
     async def run(self) -> None:
@@ -79,7 +82,7 @@ class Faults:
     def _kinds_that_help(self) -> list[str]:
         """Where there were as many as were drawn, and still something has not happened that faults bring about."""
         lacks = self._world.lacks()
-        return [kind for name, kinds in HELP.items() if name in lacks for kind in kinds]
+        return [kind for name, kinds in HELP.items() if name in lacks for kind in kinds if kind in self._kinds]
 
     def end(self) -> None:
         world = self._world
@@ -175,6 +178,38 @@ class Faults:
 
         end(machines)
         return ", ".join(map(str, machines))
+
+    def _last_loses_power(self) -> str | None:
+        """The brokers stop or are cut off one after the other. The last one loses its power, and with it records that
+        it has acknowledged. It mostly comes back first. Eligible leader replicas survive one such loss at a time."""
+        loop, rng = self._world.loop, self._rng
+        if loop.now <= self._power_goes_at or self._world.health.why_not_healthy():
+            return None
+        machines = rng.sample(self._world.brokers, len(self._world.brokers))
+        *others, last = machines
+        at = loop.now
+        for machine in others:
+            loop.at(at, partial(self._withdraw, machine))
+            at += rng.uniform(0.3, 3.5)
+        self._power_goes_at = at
+        self._restart_at[last.id] = at + rng.uniform(0.1, 2)
+        loop.at(at, lambda: None if self._is_over else last.end(with_power=False))
+        return ", ".join(map(str, machines))
+
+    def _withdraw(self, machine: Machine) -> None:
+        """The broker is away, without losing anything, until after the last one has lost its power."""
+        if self._is_over:
+            return
+        back_at = self._power_goes_at + self._rng.uniform(1, 5)
+        if self._rng.random() < 0.6:
+            self._restart_at[machine.id] = back_at
+            machine.ask_to_stop()
+            return
+        network = self._world.network
+        for other in self._others(machine, with_clients=False):
+            for pair in ((machine.host, other), (other, machine.host)):
+                network.cut(*pair)
+                self._world.loop.at(back_at, partial(network.mend, *pair))
 
     def _kill_controller(self) -> str | None:
         return self._end(self._controller())

@@ -70,6 +70,13 @@ FLOOR: Final = {
 OF_SEVERAL_NODES: Final = ("leader changes", "coordinator changes")
 """Clusters of one node cannot: nobody else could lead."""
 
+FOCUSED: Final = range(1_000_000, 2_000_000)
+"""In these seeds a group always uses the consumer protocol, and in every third one the last replica loses its power."""
+LAST_REPLICA_FAULTS: Final = (
+    *("last_loses_power",) * 6, "isolate", "isolate_leader", "isolate_coordinator", "reset", "slow_links",
+)  # fmt: skip
+"""No other fault ends a process: a second unclean stop would leave the controller no replica that it can trust."""
+
 _ONE_NODE_IN = 20
 _SIZES = (2, 3, 3, 3, 3, 3, 3, 4, 5)
 _RATES = (150, 200, 300)
@@ -78,6 +85,33 @@ _RECORDS = (1 + BATCH_MAX) / 2
 """In a batch, on average."""
 _ANSWER_S = 0.01
 """What a batch takes without faults, about."""
+
+
+def plan_of(seed: int, rng: random.Random) -> Plan:
+    plan = draw_plan(rng)
+    if seed not in FOCUSED:
+        return plan
+    plan = replace(plan, members=rng.choice((2, 3, 4)))
+    return _with_last_replica_faults(plan) if seed % 3 == 0 else plan
+
+
+def _with_last_replica_faults(plan: Plan) -> Plan:
+    """Logs are not synced, so only the eligible leader replicas keep what was acknowledged."""
+    return replace(
+        plan,
+        controllers=(1,),
+        brokers=(2, 3, 4),
+        left_out=0,
+        replication_factor=3,
+        min_insync=2,
+        has_eligible_leaders=True,
+        is_synced=False,
+        keeps_deletions=True,
+        kinds=LAST_REPLICA_FAULTS,
+        floor={**FLOOR, "last_loses_power": 1},
+        properties={},
+        topic_configs={"segment.ms": plan.topic_configs["segment.ms"]},
+    )
 
 
 def draw_plan(rng: random.Random) -> Plan:

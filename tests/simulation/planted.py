@@ -181,6 +181,16 @@ def _all_are_eligible() -> AbstractContextManager[Any]:
     return patch.object(PartitionChange, "_update_elr", wrong)
 
 
+def _unclean_stop_overlooked() -> AbstractContextManager[Any]:
+    right = PartitionChange._update_elr
+
+    def wrong(change: PartitionChange) -> None:
+        change.unclean_shutdown_replicas = ()
+        right(change)
+
+    return patch.object(PartitionChange, "_update_elr", wrong)
+
+
 def _unclean_election() -> AbstractContextManager[Any]:
     return patch.object(PartitionChange, "_qualifies", lambda change, replica: change._can_lead(replica))
 
@@ -207,6 +217,11 @@ PLANTED: Final = {
             "all-are-eligible", "a replica that had fallen behind counts as an eligible leader",
             _all_are_eligible, ("end_in_turn",),
             changes={"has_eligible_leaders": True, "controllers": (1,), "brokers": (2, 3, 4), "calm_s": 8.0},
+        ),
+        Bug(
+            "unclean-stop-overlooked", "a replica that has lost its power stays an eligible leader",
+            _unclean_stop_overlooked, ("last_loses_power",),
+            changes={"has_eligible_leaders": True, "controllers": (1,), "brokers": (2, 3, 4)},
         ),
         Bug("no-truncation", "followers and leaders do not notice where their logs part", _no_truncation, CUTS),
         Bug("reads-beyond-commit", "consumers are given what is not committed", _reads_beyond_commit, CUTS),

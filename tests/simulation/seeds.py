@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import draw_plan
+from tests.simulation.plan import FOCUSED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
-SHORT: Final = tuple(range(1, 41))
+SHORT: Final = (*range(1, 41), FOCUSED[2])
 """In `make test`; together they draw every fault."""
-FIXED: Final = tuple(range(1, 101))
+FIXED: Final = (*range(1, 101), *FOCUSED[:30])
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -44,6 +44,7 @@ CAUGHT_BY: Final = {
     "gaps-at-the-start": 1,
     "unclean-election": 3,
     "all-are-eligible": 1,
+    "unclean-stop-overlooked": 1,
     "stale-epoch-accepted": 9,
     "snapshot-forgets-configs": 1,
     "coordinators-do-not-wait": 13,

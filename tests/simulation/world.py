@@ -44,7 +44,7 @@ from tests.simulation.loop import Stuck, VirtualLoop
 from tests.simulation.machine import DrawnRandom, Machine
 from tests.simulation.members import Member
 from tests.simulation.network import Network
-from tests.simulation.plan import FLOOR, Plan, draw_plan
+from tests.simulation.plan import FLOOR, FOCUSED, Plan, plan_of
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
 from tests.simulation.stable_reads import StableReader
@@ -124,7 +124,7 @@ class World:
     def __init__(self, seed: int, plan: Plan | None = None, *, log: Callable[[str], None] | None = None) -> None:
         self.seed = seed
         self.rng = random.Random(seed)
-        self.plan = plan or draw_plan(self.rng)
+        self.plan = plan or plan_of(seed, self.rng)
         self.loop = VirtualLoop()
         self._hash = hashlib.blake2b(digest_size=8)
         self._log = log
@@ -142,7 +142,7 @@ class World:
         self.committers: list[Committer] = []
         self.members: list[GroupMember] = []
         self.recreators: list[Recreator] = []
-        self.uses_consumer_protocol = seed % 3 == 2
+        self.uses_consumer_protocol = seed % 3 == 2 or seed in FOCUSED
         """Members of groups do; the others use the classic one."""
         self.group_history = (EpochHistory if self.uses_consumer_protocol else GroupHistory)(self.violation)
         self.transactors: list[TransactorLineage] = []
