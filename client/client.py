@@ -16,8 +16,18 @@ from typing import Final, NamedTuple, TypeVar
 
 from client.addresses import Address
 from client.connection import Connection
-from client.credentials.errors import AuthenticationError
-from client.errors import ClientError, NoBrokers, Refused, Unreachable, Unsupported, WrongAddress, check, name_of
+from client.credentials.errors import AuthenticationError, LoginError
+from client.errors import (
+    ClientError,
+    LoginRefused,
+    NoBrokers,
+    Refused,
+    Unreachable,
+    Unsupported,
+    WrongAddress,
+    check,
+    name_of,
+)
 from client.settings import Settings
 from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -176,7 +186,7 @@ class Client:
         except UnsupportedVersionError as error:
             raise Unsupported(f"{address}: {error}") from error
         except AuthenticationError as error:
-            raise ClientError(f"{address}: {error}") from error  # It would fail again.
+            raise _not_let_in(address, error) from error  # It would fail again.
         except OSError as error:
             connected = self._connections.pop(address, None)
             if connected is not None:
@@ -191,7 +201,7 @@ class Client:
         try:
             return self._connection(address)
         except AuthenticationError as error:
-            raise ClientError(f"{address}: {error}") from error
+            raise _not_let_in(address, error) from error
         except OSError as error:
             raise self._unreachable(address, error) from error
 
@@ -200,7 +210,7 @@ class Client:
         try:
             return self._opened(address)
         except AuthenticationError as error:
-            raise ClientError(f"{address}: {error}") from error
+            raise _not_let_in(address, error) from error
         except OSError as error:
             raise self._unreachable(address, error) from error
 
@@ -344,6 +354,10 @@ def _view_of(response: MetadataResponse) -> ClusterView:
         raise NoBrokers("The cluster has no brokers at this moment")
     nodes = {each.node_id: Node(each.node_id, Address(each.host, each.port), each.rack) for each in response.brokers}
     return ClusterView(response.cluster_id, response.controller_id, nodes)
+
+
+def _not_let_in(address: Address, error: AuthenticationError) -> ClientError:
+    return (LoginRefused if isinstance(error, LoginError) else ClientError)(f"{address}: {error}")
 
 
 def _cause(error: OSError) -> str:

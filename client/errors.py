@@ -24,6 +24,10 @@ class NoBrokers(Unreachable):
     """A node has answered, and knows of no broker yet."""
 
 
+class LoginRefused(ClientError):
+    """The cluster does not accept the name and password, or the token."""
+
+
 class Unsupported(ClientError):
     """The node knows no version of the API that this client knows."""
 

@@ -10,3 +10,7 @@ class CredentialsError(Exception):
 
 class AuthenticationError(ConnectionError):
     """One side did not accept who the other is."""
+
+
+class LoginError(AuthenticationError):
+    """The server has refused a login by SASL. TLS was not the cause."""

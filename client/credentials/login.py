@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Generator
 
-from client.credentials.errors import AuthenticationError
+from client.credentials.errors import AuthenticationError, LoginError
 from client.credentials.outgoing import SaslClient
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
@@ -31,6 +31,6 @@ def login(client: SaslClient) -> Generator[Message, Message, float]:
         if answer.error_code:
             told = answer.error_message or f"it refused the login: error {answer.error_code}"
             # Why a token is refused is told to programs (RFC 7628).
-            raise AuthenticationError(f"the token is refused: {told}" if told.startswith("{") else told)
+            raise LoginError(f"the token is refused: {told}" if told.startswith("{") else told)
         token, lifetime_ms = client.respond(answer.auth_bytes), answer.session_lifetime_ms
     return lifetime_ms / 1000 if lifetime_ms else math.inf

@@ -80,6 +80,12 @@ class Outgoing:
         """Takes new credentials. Connections that are open keep the old ones."""
         self._context = context
 
+    def with_login(self, login: Login | None) -> Outgoing:
+        """Returns the same protocol and trust with another login, or with none."""
+        other = Outgoing()
+        other.protocol, other._context, other._login = self.protocol, self._context, login
+        return other
+
     def tls(self) -> ssl.SSLContext | None:
         """Returns what to speak TLS with; None for a connection in plain text."""
         return self._context

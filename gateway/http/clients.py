@@ -26,6 +26,7 @@ class Clients:
         self._idle: list[tuple[float, Client]] = []
         """Clients that nobody has at this moment, and when each was made."""
         self._lock = threading.Lock()
+        self._is_closed = False
 
     @contextmanager
     def lend(self) -> Iterator[Client]:
@@ -42,16 +43,19 @@ class Clients:
                 is_usable = True
                 raise
             finally:
-                if is_usable and self._clock() - since < AGE_S:
-                    with self._lock:
+                with self._lock:
+                    is_kept = is_usable and not self._is_closed and self._clock() - since < AGE_S
+                    if is_kept:
                         self._idle.append((since, client))
-                else:
+                if not is_kept:
                     client.close()
         finally:
             self._free.release()
 
     def close(self) -> None:
+        """Closes the idle clients. Requests can still borrow one, and it is closed when it comes back."""
         with self._lock:
+            self._is_closed = True
             idle, self._idle = self._idle, []
         for _, client in idle:
             client.close()

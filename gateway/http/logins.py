@@ -1,0 +1,201 @@
+"""Logs visitors in to the cluster as Kafka users, so that the cluster's ACLs decide about their requests.
+
+The gateway checks no password itself: a login is good if a broker accepts it. An accepted login is remembered for
+a minute, so a changed password or an expired token ends it within that time. Refusals are never remembered.
+"""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import re
+import secrets
+import threading
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+import msgspec
+
+from client.addresses import Address
+from client.client import Client
+from client.credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
+from client.credentials.outgoing import OVER_SASL
+from client.credentials.sasl_login import NewClient
+from client.errors import ClientError, LoginRefused, Unreachable
+from client.settings import Settings
+from gateway.http.clients import Clients
+from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from protocol.sasl import scram
+
+VISITORS_MAX: Final = 500
+"""So many logins are remembered. The one that was used least recently makes room, and logs in again when it returns."""
+GOOD_S: Final = 60.0
+"""For so long the cluster is not asked again about a login, or about its mechanisms."""
+LOGINS_MAX: Final = 8
+"""So many logins are tried at a time."""
+WAIT_S: Final = 10.0
+SECRET_CHARACTERS_MAX: Final = 32 << 10
+BEARER: Final = "OAUTHBEARER"
+WITH_PASSWORD: Final = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
+"""In the order in which they are tried. PLAIN is last, because it sends the password itself."""
+_TOKEN: Final = re.compile(r"[\w.~+/-]+=*", re.ASCII)  # RFC 6750
+
+
+@dataclass(frozen=True)
+class Password:
+    user: str
+    password: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Token:
+    text: str = field(repr=False)
+
+
+Credentials = Password | Token
+
+
+class Visitor(NamedTuple):
+    name: str
+    """The user's name, or the subject of the token. It is for people to read: the cluster knows the principal."""
+    settings: Settings
+    """With the visitor's own login."""
+    clients: Clients
+
+
+class _Login(NamedTuple):
+    """A `Login` that asks nobody else."""
+
+    client: NewClient
+    is_ready: bool = True
+
+
+class _Known(NamedTuple):
+    visitor: Visitor
+    until_s: float
+
+
+class Logins:
+    def __init__(
+        self, addresses: Sequence[Address], settings: Settings, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        """`settings` give the security protocol, the trust store and the timeouts. Their own login is never used."""
+        self._addresses = addresses
+        self._settings = settings
+        self._clock = clock
+        self._salt = secrets.token_bytes()
+        self._lock = threading.Lock()
+        self._free = threading.BoundedSemaphore(LOGINS_MAX)
+        self._known: OrderedDict[bytes, _Known] = OrderedDict()
+        self._mechanisms: tuple[float, Sequence[str]] | None = None
+
+    def visitor(self, credentials: Credentials) -> Visitor:
+        """Returns the visitor with these credentials. It blocks while the cluster is asked.
+
+        Raises LoginRefused for wrong credentials, and another ClientError if the cluster cannot be asked."""
+        _check(credentials)
+        key = hmac.digest(self._salt, msgspec.json.encode(credentials), "sha256")
+        known = self._recall(key)
+        if known is not None:
+            return known
+        if not self._free.acquire(timeout=WAIT_S):
+            raise Unreachable(f"{LOGINS_MAX} other logins are under way, and none has ended: try again in a moment")
+        try:
+            return self._recall(key) or self._remember(key, self._log_in(credentials))
+        finally:
+            self._free.release()
+
+    def mechanisms(self) -> Sequence[str]:
+        """Returns the SASL mechanisms that the cluster offers. Raises ClientError."""
+        protocol = self._settings.security.protocol
+        if protocol not in OVER_SASL:
+            raise ClientError(f"The cluster takes no logins with security.protocol={protocol}")
+        known = self._mechanisms
+        if known is None or known[0] <= self._clock():
+            with Client(self._addresses, self._settings_with(None)) as client:
+                # A broker answers an unknown mechanism with those that it knows.
+                answer = client.ask(SaslHandshakeRequest(mechanism=""), SaslHandshakeResponse)
+            known = self._mechanisms = (self._clock() + GOOD_S, answer.mechanisms)
+        return known[1]
+
+    def close(self) -> None:
+        with self._lock:
+            known, self._known = self._known, OrderedDict()
+        for each in known.values():
+            each.visitor.clients.close()
+
+    def _recall(self, key: bytes) -> Visitor | None:
+        now_s = self._clock()
+        with self._lock:
+            for old in [old for old, each in self._known.items() if each.until_s <= now_s]:
+                self._known.pop(old).visitor.clients.close()
+            if key not in self._known:
+                return None
+            self._known.move_to_end(key)
+            return self._known[key].visitor
+
+    def _remember(self, key: bytes, visitor: Visitor) -> Visitor:
+        with self._lock:
+            # Another request with the same credentials may have been quicker.
+            known = self._known.setdefault(key, _Known(visitor, self._clock() + GOOD_S))
+            if len(self._known) > VISITORS_MAX:
+                self._known.popitem(last=False)[1].visitor.clients.close()
+            return known.visitor
+
+    def _log_in(self, credentials: Credentials) -> Visitor:
+        offered = self.mechanisms()
+        is_token = isinstance(credentials, Token)
+        usable = [each for each in ((BEARER,) if is_token else WITH_PASSWORD) if each in offered]
+        if not usable:
+            kind = "token" if is_token else "password"
+            raise LoginRefused(f"The cluster takes no {kind}: its SASL mechanisms are {', '.join(offered) or 'none'}")
+        for mechanism in usable:
+            settings = self._settings_with(_Login(_exchanges(mechanism, credentials)))
+            try:
+                with Client(self._addresses, settings) as client:
+                    client.view()
+            except LoginRefused:
+                continue  # A user may have a password for one mechanism only.
+            return self._visitor_with(_name_of(credentials), settings)
+        raise LoginRefused(f"The cluster does not accept this {'token' if is_token else 'user name and password'}")
+
+    def _visitor_with(self, name: str, settings: Settings) -> Visitor:
+        return Visitor(name, settings, Clients(lambda: Client(self._addresses, settings), self._clock))
+
+    def _settings_with(self, login: _Login | None) -> Settings:
+        return self._settings._replace(security=self._settings.security.with_login(login))
+
+
+def _check(credentials: Credentials) -> None:
+    """Refuses credentials that no SASL message can carry as they are."""
+    if isinstance(credentials, Token):
+        if len(credentials.text) > SECRET_CHARACTERS_MAX or not _TOKEN.fullmatch(credentials.text):
+            raise LoginRefused("The token is empty, too long, or has characters that no bearer token has")
+        return
+    if not credentials.user or not credentials.password:
+        raise LoginRefused("A login needs a user name and a password")
+    both = credentials.user + credentials.password
+    if len(both) > SECRET_CHARACTERS_MAX or re.search("[\0\ud800-\udfff]", both):
+        raise LoginRefused("The user name or the password is too long, or is not text")
+
+
+def _exchanges(mechanism: str, credentials: Credentials) -> NewClient:
+    if isinstance(credentials, Token):
+        return lambda host: BearerClient(credentials.text, {})
+    if mechanism == "PLAIN":
+        return lambda host: PlainClient(credentials.user, credentials.password)
+    login = ScramLogin(scram.MECHANISMS[mechanism], credentials.user, credentials.password)
+    return lambda host: ScramClient(login, scram.as_text(secrets.token_bytes(16)))
+
+
+def _name_of(credentials: Credentials) -> str:
+    if isinstance(credentials, Password):
+        return credentials.user
+    try:
+        claims = msgspec.json.decode(base64.urlsafe_b64decode(credentials.text.split(".")[1] + "=="))
+        return str(claims["sub"])
+    except (ValueError, LookupError, TypeError, msgspec.DecodeError):
+        return "token"  # It is no JWT, and only the cluster can read it.

@@ -1,0 +1,131 @@
+"""Visitors log in to a real node."""
+
+from __future__ import annotations
+
+import base64
+import json
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import pytest
+
+from client.acls import Entry, Pattern, create_acls
+from client.addresses import Address, parse_addresses
+from client.client import Client
+from client.errors import ClientError, LoginRefused, Unreachable
+from client.settings import Settings
+from client.topics import NewTopic, create_topic, topic_names
+from client.users import NewPassword, alter_passwords
+from gateway.http import logins as module
+from gateway.http.logins import GOOD_S, Credentials, Logins, Password, Token, Visitor
+from protocol.acls import Operation, PatternType, Permission, ResourceType
+from protocol.sasl.scram import MECHANISMS
+from tests.console.secured import PLAIN_PASSWORD, PLAIN_USER, WITHOUT_CREDENTIALS, secured
+from tests.support.node import running_node
+from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
+
+
+class Secured(NamedTuple):
+    admin: Client
+    addresses: list[Address]
+
+    def set_password(self, user: str, password: str, mechanism: str = "SCRAM-SHA-256") -> None:
+        alter_passwords(self.admin, user, {MECHANISMS[mechanism]: NewPassword(password, 4096)})
+        wait_until(lambda: _is_accepted(Logins(self.addresses, WITHOUT_CREDENTIALS), Password(user, password)))
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
+    open_port, users_port = free_ports(2)
+    with (
+        running_node(tmp_path_factory.mktemp("node"), secured(open_port, users_port)),
+        Client([Address("127.0.0.1", open_port)]) as admin,
+    ):
+        yield Secured(admin, [Address("127.0.0.1", users_port)])
+
+
+def _is_accepted(logins: Logins, credentials: Credentials) -> bool:
+    try:
+        logins.visitor(credentials)
+    except LoginRefused:
+        return False
+    return True
+
+
+def _token(subject: str, seconds: int = 600) -> Token:
+    parts = ({"alg": "none"}, {"sub": subject, "iat": int(time.time()) - 700, "exp": int(time.time()) + seconds})
+    return Token(
+        "".join(base64.urlsafe_b64encode(json.dumps(each).encode()).decode().strip("=") + "." for each in parts)
+    )
+
+
+def _topics_of(visitor: Visitor) -> list[str]:
+    with visitor.clients.lend() as client:
+        return list(topic_names(client))
+
+
+def test_each_kind_of_user_gets_in_and_has_only_its_own_rights(node: Secured) -> None:
+    node.set_password("anna", "ü,=1")
+    node.set_password("bert", "2", "SCRAM-SHA-512")
+    logins = Logins(node.addresses, WITHOUT_CREDENTIALS)
+    users: dict[str, Credentials] = {
+        "anna": Password("anna", "ü,=1"),
+        "bert": Password("bert", "2"),
+        PLAIN_USER: Password(PLAIN_USER, PLAIN_PASSWORD),
+        "carl": _token("carl"),
+    }
+    for name, credentials in users.items():
+        create_topic(node.admin, NewTopic(name, 1))
+        entry = Entry(f"User:{name}", "*", Operation.READ, Permission.ALLOW)
+        create_acls(node.admin, Pattern(ResourceType.TOPIC, name, PatternType.LITERAL), [entry])
+        visitor = logins.visitor(credentials)
+        assert visitor.name == name
+        assert wait_until(lambda: _topics_of(visitor)) == [name]  # noqa: B023
+    logins.close()
+
+
+def test_wrong_credentials_are_refused_also_after_the_right_ones(node: Secured) -> None:
+    logins = Logins(node.addresses, WITHOUT_CREDENTIALS)
+    logins.visitor(Password(PLAIN_USER, PLAIN_PASSWORD))
+    wrongs: tuple[Credentials, ...] = (
+        *(Password(PLAIN_USER, each) for each in ("", "x", f"{PLAIN_PASSWORD}\0", "\udcff", "x" * 100_000)),
+        *(Password("", "x"), Password("nobody", PLAIN_PASSWORD), Password(f"\0{PLAIN_USER}", PLAIN_PASSWORD)),
+        *(Token(""), Token("a\x01b=c"), Token("nonsense"), _token("carl", -600)),
+    )
+    for wrong in wrongs:
+        assert not _is_accepted(logins, wrong)
+    assert "secret" not in f"{Password('a', 'secret')} {Token('secret')}"
+
+
+def test_a_changed_password_ends_a_login(node: Secured) -> None:
+    now_s = 0.0
+    logins = Logins(node.addresses, WITHOUT_CREDENTIALS, lambda: now_s)
+    node.set_password("dora", "old")
+    first = logins.visitor(Password("dora", "old"))
+    node.set_password("dora", "new")
+    assert logins.visitor(Password("dora", "old")) is first
+    now_s = GOOD_S
+    assert not _is_accepted(logins, Password("dora", "old"))
+
+
+def test_the_least_recent_visitor_makes_room(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "VISITORS_MAX", 2)
+    logins = Logins(node.addresses, WITHOUT_CREDENTIALS)
+    one, two, three = map(_token, "123")
+    first, second = logins.visitor(one), logins.visitor(two)
+    logins.visitor(one)
+    logins.visitor(three)
+    assert logins.visitor(one) is first and logins.visitor(two) is not second
+
+
+def test_a_cluster_that_cannot_check_a_login_lets_nobody_in(node: Secured) -> None:
+    anybody = Password("anybody", "anything")
+    open_listener = [next(iter(node.admin.view().nodes.values())).address]
+    with pytest.raises(ClientError, match="takes no logins"):
+        Logins(open_listener, Settings()).visitor(anybody)
+    with pytest.raises(LoginRefused, match="takes no password"):
+        Logins(open_listener, WITHOUT_CREDENTIALS).visitor(anybody)
+    with pytest.raises(Unreachable):
+        Logins(parse_addresses(f"127.0.0.1:{free_ports(1)[0]}"), WITHOUT_CREDENTIALS).visitor(anybody)
