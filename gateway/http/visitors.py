@@ -1,0 +1,66 @@
+"""From the header `Authorization` of an API's request, Basic or Bearer, to a user of the cluster."""
+
+from __future__ import annotations
+
+import time
+from base64 import b64decode
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Final
+
+from starlette.concurrency import run_in_threadpool
+
+from client.errors import LoginRefused
+from gateway.http.api import ApiError, Request
+from gateway.http.logins import VISITORS_MAX, Credentials, Logins, Password, Token, Visitor
+
+RECENT_S: Final = 1.0
+"""For so long a header stands for its visitor, so that a run of requests needs no thread for the login."""
+_CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8"'}
+
+
+def credentials_of(header: str) -> Credentials:
+    """Raises LoginRefused."""
+    scheme, _, rest = header.strip().partition(" ")
+    if scheme.lower() == "bearer":
+        return Token(rest.strip())
+    if scheme.lower() != "basic":
+        raise LoginRefused("Log in as a user of the cluster, with the header Authorization: Basic or Bearer")
+    try:
+        data = b64decode(rest.strip(), validate=True)
+    except ValueError:
+        raise LoginRefused("A Basic login must be USER:PASSWORD in base64") from None
+    try:
+        text = data.decode()
+    except UnicodeError:
+        text = data.decode("latin-1")  # Older clients of HTTP write this.
+    user, _, password = text.partition(":")
+    return Password(user, password)
+
+
+class Visitors:
+    """It serves one event loop."""
+
+    def __init__(self, logins: Logins, clock: Callable[[], float] = time.monotonic) -> None:
+        self._logins = logins
+        self._clock = clock
+        self._recent: dict[bytes, Visitor] = {}
+        self._until_s = 0.0
+
+    async def of(self, request: Request) -> Visitor:
+        """Raises ApiError (401) without a good login, and ClientError if the cluster cannot be asked."""
+        header = request.header("authorization")
+        key = sha256(header.encode()).digest()
+        if self._clock() >= self._until_s or len(self._recent) >= VISITORS_MAX:
+            self._recent, self._until_s = {}, self._clock() + RECENT_S
+        visitor = self._recent.get(key)
+        if visitor is None:
+            try:
+                visitor = await run_in_threadpool(self._logins.visitor, credentials_of(header))
+            except LoginRefused as error:
+                raise ApiError(40101, str(error), _CHALLENGE) from None
+            self._recent[key] = visitor
+        return visitor
+
+    def close(self) -> None:
+        self._logins.close()
