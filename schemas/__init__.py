@@ -1,0 +1,45 @@
+"""Avro, JSON Schema and Protobuf, as Confluent's Schema Registry treats them.
+
+`parse` makes a `Schema`, which prints itself, compares itself with others, and turns values into bytes and back.
+`levels.py` checks a new schema against earlier ones. The room is pure: it opens no file and no connection. It imports a
+language and its libraries when a schema of that language is first parsed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+from types import MappingProxyType
+
+from schemas.errors import InvalidSchema, InvalidValue, MissingReference, shown
+from schemas.limits import MAX_SCHEMA_CHARACTERS, refusing
+from schemas.schema import Incompatibility, Schema
+
+__all__ = ["SCHEMA_TYPES", "Incompatibility", "InvalidSchema", "InvalidValue", "MissingReference", "Schema", "parse"]
+
+_CLASSES = {
+    "AVRO": ("schemas.avro.schema", "AvroSchema"),
+}
+SCHEMA_TYPES = tuple(_CLASSES)
+
+
+def parse(
+    schema_type: str, text: str, references: Mapping[str, Schema] = MappingProxyType({}), *, stored: bool = False
+) -> Schema:
+    """Parses a schema, or raises InvalidSchema.
+
+    `references` has the direct references by their names; each of them brings its own. Pass `stored` for a schema that
+    a registry has accepted already: older registries accepted faults that a new schema must not have, such as an Avro
+    default of the wrong type.
+    """
+    if schema_type not in _CLASSES:
+        raise InvalidSchema(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
+    if len(text) > MAX_SCHEMA_CHARACTERS:
+        raise InvalidSchema(f"The schema has {len(text):,} characters, and the limit is {MAX_SCHEMA_CHARACTERS:,}.")
+    for name, reference in references.items():
+        if reference.schema_type != schema_type:
+            raise InvalidSchema(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
+    module, name = _CLASSES[schema_type]
+    with refusing(InvalidSchema):
+        schema: Schema = getattr(import_module(module), name)(text.removeprefix("\ufeff"), references, stored)
+    return schema

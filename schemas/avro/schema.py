@@ -1,0 +1,50 @@
+"""An Avro schema with its references."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Self
+
+from schemas import json_text
+from schemas.avro import compatibility, values
+from schemas.avro.parser import Parser, check_same
+from schemas.avro.printer import printed
+from schemas.avro.types import Type
+from schemas.schema import Incompatibility, Schema, Sides
+
+
+class AvroSchema(Schema):
+    schema_type = "AVRO"
+    _root: Type
+    _defined: dict[str, Type]
+
+    def __init__(self, text: str, references: Mapping[str, Schema], stored: bool) -> None:
+        super().__init__(references)
+        others = self.all_references().values()
+        referenced: dict[str, Type] = {}
+        for other in others:
+            for name, named in other._defined.items():
+                check_same(referenced.setdefault(name, named), named)
+        parser = Parser(referenced, stored)
+        self._root = parser.parse(json_text.load(json_text.without_comments(text), json_text.java_double))
+        self._defined = parser.defined
+        # As in Confluent's registry, the print names the outermost type of a reference, and repeats its inner types.
+        self._known = [other._root.name for other in others if other._root.name]
+        self.imports = tuple(parser.imports)
+        self.name = self._root.name or None
+        self.text = printed(self._root, self._known)
+
+    def _normalized(self) -> str:
+        return printed(self._root, self._known, normalize=True)
+
+    def _formatted(self, format: str) -> str:
+        return printed(self._root) if format == "resolved" else self.text
+
+    def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]:
+        return compatibility.incompatibilities(self._root, writer._root, sides)
+
+    def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
+        return values.encode(self._root, value, avro_json)
+
+    def _decode(self, data: bytes, avro_json: bool) -> Any:
+        return values.decode(self._root, data, avro_json)

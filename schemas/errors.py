@@ -1,0 +1,35 @@
+"""Refusals. The text of each is one sentence for the user."""
+
+from __future__ import annotations
+
+import reprlib
+
+_SHOWN_CHARACTERS = 100
+_SHORT = reprlib.Repr()
+_SHORT.maxstring = _SHORT.maxother = _SHOWN_CHARACTERS
+_SHORT.maxlevel = 2
+
+
+class InvalidSchema(ValueError):
+    """A text is not a schema of its language, or is beyond a limit."""
+
+
+class MissingReference(InvalidSchema):
+    """A schema uses a type or a file that none of its references has."""
+
+    def __init__(self, sentence: str, name: str) -> None:
+        super().__init__(sentence)
+        self.name = name
+
+
+class InvalidValue(ValueError):
+    """A value or its bytes do not fit the schema, or are beyond a limit."""
+
+
+def shown(value: object) -> str:
+    """A part of the user's input for a sentence: short, quoted, and without control characters."""
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "true", False: "false"}[value]
+    if isinstance(value, int) and value.bit_length() > 256:
+        return "a number of more than 75 digits"
+    return _SHORT.repr(float(value) if isinstance(value, float) else value)

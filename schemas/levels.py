@@ -1,0 +1,74 @@
+"""The seven levels of compatibility, and the check of a new schema against the earlier versions of its subject."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import islice
+
+from schemas.schema import Incompatibility, Schema
+
+_QUOTED_CHARACTERS = 10 * 1024
+
+
+class Level(StrEnum):
+    NONE = "NONE"
+    BACKWARD = "BACKWARD"
+    BACKWARD_TRANSITIVE = "BACKWARD_TRANSITIVE"
+    FORWARD = "FORWARD"
+    FORWARD_TRANSITIVE = "FORWARD_TRANSITIVE"
+    FULL = "FULL"
+    FULL_TRANSITIVE = "FULL_TRANSITIVE"
+
+    @property
+    def backward(self) -> bool:
+        """The new schema must read data of earlier ones."""
+        return self.startswith(("BACKWARD", "FULL"))
+
+    @property
+    def forward(self) -> bool:
+        """Earlier schemas must read data of the new one."""
+        return self.startswith(("FORWARD", "FULL"))
+
+    @property
+    def transitive(self) -> bool:
+        return self.endswith("_TRANSITIVE")
+
+
+@dataclass(frozen=True, slots=True)
+class Conflict:
+    """The newest earlier version that a new schema does not go with."""
+
+    version: int
+    earlier: Schema
+    incompatibilities: list[Incompatibility]
+
+    def messages(self) -> list[str]:
+        """`messages` under `verbose=true`. The registry adds `{validateFields: .., compatibility: ..}` as the last."""
+        text = self.earlier.text
+        quoted = f"'{text}'" if len(text) <= _QUOTED_CHARACTERS else f"<truncated> '{text[:_QUOTED_CHARACTERS]}...'"
+        faults = [each.message for each in self.incompatibilities]
+        return [*faults, f"{{oldSchemaVersion: {self.version}}}", f"{{oldSchema: {quoted}}}"]
+
+    def sentences(self) -> list[str]:
+        return list(dict.fromkeys(each.sentence for each in self.incompatibilities))
+
+
+def check(
+    level: Level, new: Schema, earlier: Iterable[tuple[int, Schema]], *, lenient: bool = False
+) -> Conflict | None:
+    """Returns None if the level allows the new schema.
+
+    `earlier` gives versions with their schemas, the newest first. The check takes no more of them than it needs, so a
+    generator can parse them on demand.
+    """
+    if level is Level.NONE:
+        return None
+    for version, old in earlier if level.transitive else islice(earlier, 1):
+        found = old.incompatibilities(new, reader_is_new=False, lenient=lenient) if level.forward else []
+        if level.backward and not (found and old.schema_type != new.schema_type):
+            found += new.incompatibilities(old, lenient=lenient)
+        if found:
+            return Conflict(version, old, found)
+    return None

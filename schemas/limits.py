@@ -1,0 +1,87 @@
+"""The limits of all three languages, and the means to keep them. docs/schemas.md lists them for users."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeAlias, TypeVar
+
+# A schema is one record of `_schemas`, and Kafka's default for a record is half of this.
+MAX_SCHEMA_CHARACTERS = 2 * 1024 * 1024
+# Levels of JSON, or of braces in Protobuf. A walk may take four frames a level within Python's 1,000.
+MAX_DEPTH = 200
+# Objects and arrays in the JSON of a schema; each takes some hundred bytes of memory.
+MAX_CONTAINERS = 50_000
+# Named types of Avro, messages and enums of Protobuf, targets of `$ref`.
+MAX_DEFINITIONS = 5_000
+# With the references of references.
+MAX_REFERENCES = 1_000
+MAX_COMPARISON_STEPS = 300_000
+MAX_INCOMPATIBILITIES = 100
+MAX_VALUE_PARTS = 1_000_000
+
+T = TypeVar("T")
+# A recursive function as a generator: it yields each call of its own kind and is sent the result. `finish` runs it.
+Walk: TypeAlias = Generator[Any, Any, T]
+
+
+class OverLimit(Exception):
+    """Work has met a limit. `refusing` turns it into the error that the caller expects."""
+
+
+class Budget:
+    """Counts the steps of work whose size the input does not show."""
+
+    __slots__ = ("_left", "_refusal")
+
+    def __init__(self, steps: int, refusal: str) -> None:
+        self._left = steps
+        self._refusal = refusal
+
+    def spend(self, steps: int = 1) -> None:
+        self._left -= steps
+        if self._left < 0:
+            raise OverLimit(self._refusal)
+
+
+def comparison_budget() -> Budget:
+    return Budget(MAX_COMPARISON_STEPS, f"The comparison takes more than the limit of {MAX_COMPARISON_STEPS:,} steps.")
+
+
+def value_budget() -> Budget:
+    return Budget(MAX_VALUE_PARTS, f"The value has more than the limit of {MAX_VALUE_PARTS:,} parts.")
+
+
+def check_depth(depth: int, subject: str) -> None:
+    if depth > MAX_DEPTH:
+        raise OverLimit(f"The {subject} is nested deeper than the limit of {MAX_DEPTH} levels.")
+
+
+def check_definitions(count: int) -> None:
+    if count > MAX_DEFINITIONS:
+        raise OverLimit(f"The schema has more than the limit of {MAX_DEFINITIONS:,} definitions.")
+
+
+@contextmanager
+def refusing(error: type[Exception]) -> Iterator[None]:
+    try:
+        yield
+    except OverLimit as over:
+        raise error(str(over)) from None
+    except RecursionError:
+        # Libraries take more frames a level than this room does, and the caller may have used many already.
+        raise error("The nesting is deeper than the limit of Python's stack.") from None
+
+
+def finish(walk: Walk[T]) -> T:
+    """Runs a walk without Python's stack. Definitions that refer to each other make long paths in a flat schema."""
+    stack = [walk]
+    result: Any = None
+    while stack:
+        try:
+            stack.append(stack[-1].send(result))
+            result = None
+        except StopIteration as stop:
+            stack.pop()
+            result = stop.value
+    return result  # type: ignore[no-any-return]

@@ -1,0 +1,128 @@
+"""The interface that the three languages share."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, ClassVar, NamedTuple, Self
+
+from schemas.errors import InvalidSchema, InvalidValue
+from schemas.limits import MAX_INCOMPATIBILITIES, MAX_REFERENCES, OverLimit, refusing
+
+
+@dataclass(frozen=True, slots=True)
+class Incompatibility:
+    """One reason why a reader cannot read a writer's data."""
+
+    error_type: str
+    # An element of `messages` under `verbose=true`, in the form that Confluent's registry gives it.
+    message: str
+    # The same for people; it names the field.
+    sentence: str
+
+
+class Sides(NamedTuple):
+    """The words for the two schemas of a comparison: "new" and "old", in either order."""
+
+    reader: str
+    writer: str
+
+
+class Schema(ABC):
+    """A parsed schema. It does not change, so threads and caches may share it."""
+
+    schema_type: ClassVar[str]
+    # The canonical print. Two schemas with the same references are the same if their prints are.
+    text: str
+    # The types or files that the schema takes from its references.
+    imports: tuple[str, ...]
+    # The full name of the record or of the first message, or the title; subject name strategies use it.
+    name: str | None
+
+    def __init__(self, references: Mapping[str, Schema]) -> None:
+        self.references = dict(references)
+
+    def __repr__(self) -> str:
+        return f"<{self.schema_type} schema {self.name or self.text[:40]}>"
+
+    def normalized(self) -> str:
+        """The print under `normalize=true`."""
+        with refusing(InvalidSchema):
+            return self._normalized()
+
+    def formatted(self, format: str | None) -> str:
+        """The print under `format=`. As in Confluent's registry, a format that the language lacks gives `text`."""
+        with refusing(InvalidSchema):
+            return self._formatted((format or "").strip().lower())
+
+    def incompatibilities(
+        self, writer: Schema, *, reader_is_new: bool = True, lenient: bool = False
+    ) -> list[Incompatibility]:
+        """The reasons why this schema cannot read the writer's data; none if it can.
+
+        `reader_is_new` only chooses the words. `lenient` is the `compatibilityPolicy` LENIENT of JSON Schema. A pair
+        whose comparison meets a limit is incompatible.
+        """
+        sides = Sides("new", "old") if reader_is_new else Sides("old", "new")
+        if not isinstance(writer, type(self)):
+            sentence = (
+                f"The {sides.reader} schema is {self.schema_type}, and the {sides.writer} one {writer.schema_type}."
+            )
+            return [Incompatibility("SCHEMA_TYPE_CHANGED", "Incompatible because of different schema type", sentence)]
+        try:
+            with refusing(OverLimit):
+                return self._incompatibilities(writer, sides, lenient)[:MAX_INCOMPATIBILITIES]
+        except OverLimit as over:
+            return [
+                Incompatibility("LIMIT_EXCEEDED", f"{{errorType:'LIMIT_EXCEEDED', description:'{over}'}}", str(over))
+            ]
+
+    def encode(self, value: Any, message: str | None = None, *, avro_json: bool = False) -> bytes:
+        """Turns a JSON value into the bytes that follow the magic byte and the id, or raises InvalidValue.
+
+        `message` names the Protobuf message; the default is the first. Avro takes plain JSON and Avro's JSON encoding.
+        Where a value can be read as either, `avro_json` says that it is the latter.
+        """
+        with refusing(InvalidValue):
+            return self._encode(value, message, avro_json)
+
+    def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
+        """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValue.
+
+        `avro_json` asks for Avro's JSON encoding: unions name their branch, and logical types are not interpreted.
+        """
+        with refusing(InvalidValue):
+            return self._decode(bytes(data), avro_json)
+
+    def all_references(self) -> dict[str, Self]:
+        """The references and theirs, each after its own. Of two with one name, the first that is found counts."""
+        found: dict[str, Any] = {}
+        seen: set[str] = set()
+        stack = [(name, schema, False) for name, schema in reversed(self.references.items())]
+        while stack:
+            name, schema, done = stack.pop()
+            if done:
+                found[name] = schema
+            elif name not in seen:
+                seen.add(name)
+                if len(seen) > MAX_REFERENCES:
+                    raise InvalidSchema(f"The schema has more than the limit of {MAX_REFERENCES:,} references.")
+                stack.append((name, schema, True))
+                stack += [(*each, False) for each in reversed(schema.references.items())]
+        return found
+
+    @abstractmethod
+    def _normalized(self) -> str: ...
+
+    def _formatted(self, format: str) -> str:
+        return self.text
+
+    @abstractmethod
+    def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]: ...
+
+    @abstractmethod
+    def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes: ...
+
+    @abstractmethod
+    def _decode(self, data: bytes, avro_json: bool) -> Any: ...
