@@ -84,6 +84,9 @@ explain partition orders-0
 explain transaction payments
 top
 console
+registry -b localhost:9092 --port 8081
+registry schema-registry.properties
+rest -b localhost:9092 --override schema.registry.url=http://localhost:8081
 bundle
 topic trim orders --before 7d
 topic delete orders

@@ -34,6 +34,9 @@ _ALL_DIRECTORIES = "*"
 PROTOCOL_MAP = "listener.security.protocol.map"
 METRICS_PORT = "metrics.port"
 CONSOLE_PORT = "console.port"
+REGISTRY_PORT = "gateway.registry.port"
+REST_PORT = "gateway.rest.port"
+GATEWAY_PORTS = (CONSOLE_PORT, REGISTRY_PORT, REST_PORT)
 CLIENT_AUTH = "ssl.client.auth"
 NO_PORT = "-1"
 FOR_SINGLE_SETTINGS = (
@@ -178,7 +181,7 @@ class NodeConfig(BrokerAttributes):
             problems.append(why_no_zookeeper(of_zookeeper))
         for key in BROKER_KEYS.values():
             text = self.original.get(key.name)
-            if key.name in (METRICS_PORT, CONSOLE_PORT) and text is not None and not text.strip():
+            if key.name in (METRICS_PORT, *GATEWAY_PORTS) and text is not None and not text.strip():
                 text = NO_PORT  # As compose files switch things off: KAFKA_METRICS_PORT= with nothing behind it.
             if text is None and key.is_required:
                 if not of_zookeeper:

@@ -21,7 +21,7 @@ from collections.abc import Iterable
 from config.checks import BUILT_IN
 from config.definition import ConfigError, as_list
 from config.listeners import Endpoint
-from config.node_config import CONSOLE_PORT, METRICS_PORT, NO_PORT, NodeConfig
+from config.node_config import GATEWAY_PORTS, METRICS_PORT, NO_PORT, NodeConfig
 
 NODE_IDS_APART = 1000
 PORTS_APART = 10
@@ -55,8 +55,8 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
         settings["cordoned.log.dirs"] = ",".join(_inside(config.cordoned_log_dirs, node_id))
     if config.metrics_port > 0:
         settings[METRICS_PORT] = str(config.metrics_port + PORTS_APART * number)
-    if number and CONSOLE_PORT in config.original:
-        settings[CONSOLE_PORT] = NO_PORT  # One shows the whole cluster.
+    if number:
+        settings |= {key: NO_PORT for key in GATEWAY_PORTS if key in config.original}  # One serves the whole cluster.
     return settings
 
 

@@ -69,6 +69,9 @@ _WITHOUT_MEANING = re.compile(
     r")"
 )
 
+# About the Java process of a registry or a REST proxy, or for its clients.
+_OF_JAVA = re.compile(r"(CUB|HEAP|JMX|JVM|LOG4J|TOOLS_LOG4J)_.*|OPTS|URL")
+
 # A service `kafka` or `kafka-metrics` of a namespace, as Kubernetes and old Docker's links tell it to every container.
 _OF_A_SERVICE = re.compile(r"KAFKA_.*(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)")
 _ADDRESS_OF_A_SERVICE = re.compile(r"(tcp|udp|sctp)://[^,/]*", re.IGNORECASE)
@@ -167,8 +170,21 @@ def listeners_for(advertised: Setting) -> Setting:
 def key_of_variable(variable: str) -> str:
     """Returns the key that a variable names: log.dirs for KAFKA_LOG_DIRS. Two underscores stand for one, three for a
     dash."""
-    name = variable.removeprefix(BITNAMI_PREFIX).removeprefix(ENVIRONMENT_PREFIX).lower()
-    return name.replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
+    return _key_of(variable.removeprefix(BITNAMI_PREFIX).removeprefix(ENVIRONMENT_PREFIX))
+
+
+def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
+    """Returns the properties that the variables of a registry or a REST proxy set."""
+    named = {name.removeprefix(prefix): value for name, value in environ.items() if name.startswith(prefix)}
+    return {
+        _key_of(name): value
+        for name, value in named.items()
+        if not _OF_JAVA.fullmatch(name) and not _is_of_a_service(f"{ENVIRONMENT_PREFIX}{name}", value)
+    }
+
+
+def _key_of(name: str) -> str:
+    return name.lower().replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
 
 
 def _may_be_ours(name: str, value: str) -> bool:

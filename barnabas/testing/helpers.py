@@ -56,6 +56,18 @@ class Helpers(ABC):
     def __reduce__(self) -> NoReturn:
         raise TypeError("only forked processes can have this object: give others its bootstrap_servers")
 
+    # Schemas, and HTTP.
+
+    @property
+    def schema_registry_url(self) -> str:
+        """Where clients find a schema registry. It starts at its first request, and a reset empties it."""
+        return f"http://{self._first.registry_port}"
+
+    @property
+    def rest_proxy_url(self) -> str:
+        """Where clients find a REST proxy. It starts at its first request."""
+        return f"http://{self._first.rest_port}"
+
     # Records.
 
     @checked

@@ -25,7 +25,7 @@ from broker.environment.errors import StartupError
 from broker.environment.garbage import Collection
 from broker.environment.importing import without_collection
 from broker.node.node_security import NodeSecurity
-from broker.web.console import ConsoleDoor
+from broker.web.gateway import GatewayDoor
 from client.escaping import escape_lines
 from commands.exits import FAILED, OK
 from config.definition import ConfigError
@@ -81,19 +81,19 @@ async def _run(config: NodeConfig, environment: Environment, signals: EarlySigna
         stop_with_parent(asyncio.get_running_loop(), os.getppid())
     node = _make_node(config, environment, security)
     Collection().start()
-    console = ConsoleDoor(config, environment)
-    console.bind()
+    gateway = GatewayDoor(config, environment)
+    await gateway.bind()
     if not await _start(node, stop_asked):
         return OK
     creation = FirstTopics(node.broker.services.controller, topics) if topics and config.is_broker else None
     if not stop_asked.is_set():
         if creation is not None:
             await creation.create()
-        console.open(node.endpoints)
+        gateway.open(node.endpoints)
         _announce(config, node.endpoints, clock.monotonic() - started_s)
         notify(READY)
         await _first_of(stop_asked.wait(), node.failed.wait())
-    await console.close()
+    await gateway.close()
     if creation is not None:
         creation.close()
     has_failed = node.failed.is_set()

@@ -31,6 +31,7 @@ from broker.testing.links import LinkLoop
 from broker.testing.requests import OwnRequests
 from broker.testing.reset import Resetting
 from broker.testing.unsynced_files import UnsyncedFiles
+from broker.web.gateway import GatewayDoor
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from protocol.ids import Uuid
@@ -64,12 +65,16 @@ class TestedNode:
         self._environment = real_environment(config.barnabas_executor_threads)._replace(files=UnsyncedFiles())
         format_new_directories(config, self._environment, start.cluster_id)
         self.node = _Node(config, self._environment)
+        self._gateway = GatewayDoor(config, self._environment)
 
     async def start(self) -> list[str]:
         """Returns where clients find the node, once it serves them."""
+        await self._gateway.bind()
         await self.node.start()
         ports = {endpoint.listener_name: endpoint.port for endpoint in self.node.endpoints}
         own = self._config.inter_broker_listener_name
+        # No fault concerns this listener, and nobody has to log in there.
+        self._gateway.open([endpoint for endpoint in self.node.endpoints if endpoint.listener_name == own])
         quorum = self.node.quorum
         self._requests = OwnRequests("127.0.0.1", ports[own], self._environment, quorum.cache)
         assert quorum.controller is not None
@@ -85,6 +90,7 @@ class TestedNode:
         match request:
             case Reset():
                 self.node.faults.clear()
+                await self._gateway.forget()
                 return await self._resetting.reset()
             case CreateTopic():
                 return await self._requests.create_topic(request)

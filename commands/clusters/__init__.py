@@ -22,6 +22,8 @@ COMMANDS: Final = {
     "doctor": "find problems, and show their remedies",
     "explain": "explain the state of a group, a partition or a transaction",
     "console": "show the cluster in a browser",
+    "registry": "serve a schema registry",
+    "rest": "serve a REST proxy",
     "top": "watch rates, lag and problems",
     "bundle": "collect diagnostics for a support request, without secrets",
 }

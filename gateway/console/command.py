@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import argparse
-import os
 import secrets
-import sys
 from ipaddress import ip_address
 
 from client.addresses import Address, parse_addresses
 from client.credentials.outgoing import PLAINTEXT
 from commands.clusters.arguments import bootstrap_of
 from commands.clusters.doctor import settings_for
-from commands.exits import OK
 from gateway.console.serving import console_of
-from gateway.http.server import listen, serve
+from gateway.http.server import Listener, listen, serve
 
 
 def run(options: argparse.Namespace) -> int:
@@ -28,6 +25,4 @@ def run(options: argparse.Namespace) -> int:
     app = console_of(addresses, settings, is_read_only=options.read_only, key=key, names={*options.names, options.host})
     here = Address(("127.0.0.1" if ip.version == 4 else "::1") if ip.is_unspecified else host, port)
     print(f"The console is at http://{here}{key and f'/?access_key={key}'} (Ctrl-C ends it)", flush=True)
-    serve(app, [bound])
-    sys.stdout.flush()
-    os._exit(OK)  # Threads may still wait for answers that nobody wants any more.
+    serve([Listener(bound, app)])

@@ -1,4 +1,4 @@
-"""Lets in only requests that come from the visitor's own hand, and limits them. Pure but for `Guard`.
+"""Lets in only requests that come from the visitor's own hand, and limits them. Pure but for the guards.
 
 The pages can do what the visitor can do, and browsers send requests for any page that is open in them. So pages of
 other sites are kept out:
@@ -20,7 +20,8 @@ from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
 from starlette.datastructures import Headers, MutableHeaders
-from starlette.responses import PlainTextResponse
+from starlette.middleware.cors import CORSMiddleware
+from starlette.responses import JSONResponse, PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 BODY_BYTES_MAX: Final = 8 << 20
@@ -109,6 +110,38 @@ class Guard:
             await self._app(scope, receive, send_guarded)
         else:
             await PlainTextResponse(f"{refusal.text}.\n", refusal.status)(scope, receive, send_guarded)
+
+
+class ApiGuard:
+    """Keeps pages of other sites away from an API, which has no pages of its own. Programs pass."""
+
+    def __init__(self, app: ASGIApp, names: Collection[str] | None, origins: str = "") -> None:
+        """With `names`, the Host must be this server's. `origins` are the sites that may use it, or `*`."""
+        self._names = None if names is None else frozenset(name.lower() for name in names)
+        self._origins = [each.strip().rstrip("/") for each in origins.split(",") if each.strip()]
+        self._app = app
+        if self._origins:
+            self._app = CORSMiddleware(app, self._origins, allow_methods=["*"], allow_headers=["*"])
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        refusal = self._refusal(dict(scope["headers"]))
+        app = self._app
+        if refusal is not None:
+            app = JSONResponse({"error_code": refusal.status, "message": refusal.text}, refusal.status)
+        await app(scope, receive, send)
+
+    def _refusal(self, headers: Mapping[bytes, bytes]) -> Refusal | None:
+        if self._names is not None and b"host" in headers:
+            name = host_name(headers[b"host"].decode("latin-1")) or ""
+            if not is_own(name, self._names):
+                return Refusal(421, f"Nothing is served here under the name {name!r}: set host.name to it")
+        if b"origin" in headers:
+            is_allowed = "*" in self._origins or headers[b"origin"].decode("latin-1") in self._origins
+        else:
+            is_allowed = headers.get(b"sec-fetch-site", b"none") in (b"none", b"same-origin")
+        if is_allowed:
+            return None
+        return Refusal(403, "Pages of other sites may not use this service: name them in access.control.allow.origin")
 
 
 def _declared_bytes(headers: Mapping[str, str]) -> int:

@@ -1,18 +1,26 @@
-"""Serves an application on sockets until a signal ends the process."""
+"""Serves applications on sockets until the process is to end."""
 
 from __future__ import annotations
 
+import asyncio
+import os
 import signal
 import socket
-from collections.abc import Iterator, Sequence
+import ssl
+import sys
+import threading
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Final, NamedTuple, NoReturn
 
 import uvicorn
+import uvloop
 from starlette.types import ASGIApp
 
+from client.addresses import PORT_MAX
 from client.errors import ClientError
-from config.console import USUAL_PORTS
+from commands.exits import OK
+from config.services import CONSOLE_PORTS
 
 CONNECTIONS_MAX: Final = 200
 HEAD_BYTES_MAX: Final = 64 << 10
@@ -21,11 +29,18 @@ STOP_S: Final = 2
 """Answers that are under way when the process is to end have so long."""
 
 
+class Listener(NamedTuple):
+    bound: socket.socket
+    app: ASGIApp
+    tls: ssl.SSLContext | None = None
+    connections_max: int = CONNECTIONS_MAX
+
+
 def listen(host: str, port: int | None) -> socket.socket:
     """Returns a socket that is bound. Without a port it is the usual one, or the next that is free.
 
     Raises ClientError."""
-    *others, last = USUAL_PORTS if port is None else (port,)
+    *others, last = CONSOLE_PORTS if port is None else (port,)
     for each in others:
         try:
             return _bound(host, each)
@@ -35,6 +50,8 @@ def listen(host: str, port: int | None) -> socket.socket:
 
 
 def _bound(host: str, port: int) -> socket.socket:
+    if not 0 <= port <= PORT_MAX:
+        raise ClientError(f"{port} is no port: it must be from 0 (a free one) to {PORT_MAX}")
     try:
         family, kind, protocol, _, address = socket.getaddrinfo(
             host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -52,35 +69,59 @@ def _bound(host: str, port: int) -> socket.socket:
     return bound
 
 
-def serve(app: ASGIApp, sockets: Sequence[socket.socket]) -> None:
-    """Serves until SIGINT or SIGTERM."""
-    Server(app).run(sockets=list(sockets))
+def serve(
+    listeners: Sequence[Listener], closings: Sequence[Callable[[], None]] = (), until: Callable[[], None] | None = None
+) -> NoReturn:
+    """Serves until SIGINT or SIGTERM, or until `until` returns on its thread. Then it ends the process."""
+    servers = [Server(listener) for listener in listeners]
+
+    def stop(*_: object) -> None:
+        for server in servers:
+            server.should_exit = True
+
+    def stop_in_time() -> None:
+        assert until is not None
+        until()
+        stop()
+
+    async def serve_all() -> None:
+        await asyncio.gather(*(server.serve([each.bound]) for server, each in zip(servers, listeners, strict=True)))
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, stop)
+    if until is not None:
+        threading.Thread(target=stop_in_time, daemon=True).start()
+    uvloop.new_event_loop().run_until_complete(serve_all())
+    for close in closings:
+        close()
+    sys.stdout.flush()
+    os._exit(OK)  # Threads may still wait for answers that nobody wants any more.
 
 
 class Server(uvicorn.Server):
-    """Serves until a signal, or until `should_exit` is set."""
+    """Serves one listener until `should_exit` is set."""
 
-    def __init__(self, app: ASGIApp) -> None:
-        super().__init__(
-            uvicorn.Config(
-                app,
-                http="h11",
-                ws="none",
-                lifespan="off",
-                log_config=None,
-                access_log=False,
-                server_header=False,
-                proxy_headers=False,
-                limit_concurrency=CONNECTIONS_MAX,
-                h11_max_incomplete_event_size=HEAD_BYTES_MAX,
-                timeout_keep_alive=IDLE_S,
-                timeout_graceful_shutdown=STOP_S,
-            )
+    def __init__(self, listener: Listener) -> None:
+        config = uvicorn.Config(
+            listener.app,
+            interface="asgi3",
+            http="h11",
+            ws="none",
+            lifespan="off",
+            log_config=None,
+            access_log=False,
+            server_header=False,
+            proxy_headers=False,
+            limit_concurrency=listener.connections_max,
+            h11_max_incomplete_event_size=HEAD_BYTES_MAX,
+            timeout_keep_alive=IDLE_S,
+            timeout_graceful_shutdown=STOP_S,
         )
+        config.load()
+        config.ssl = listener.tls
+        super().__init__(config)
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
-        """Ends at signals, and does not send them to the process again, as the original does: it has ended well."""
-        for each in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(each, self.handle_exit)
+        """Leaves signals to `serve`, which has several servers."""
         yield

@@ -1,14 +1,20 @@
-"""The joint between the gateway's process and the services in it: registry and REST proxy."""
+"""The joint between the gateway's process and the services in it."""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
-from starlette.types import ASGIApp
+from starlette.responses import JSONResponse
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from client.addresses import Address
+from client.errors import ClientError
+from client.escaping import escape_lines
 from client.settings import Settings
+
+log = logging.getLogger(__name__)
 
 
 class Surroundings(NamedTuple):
@@ -30,3 +36,39 @@ class Service(NamedTuple):
     """Whether the process must stay although no request comes."""
     close: Callable[[], None] = lambda: None
     """Leaves the groups of the service. It blocks for a few seconds at most."""
+
+
+class OnDemand:
+    """A service that is made at its first request, so that the others pay nothing for it."""
+
+    def __init__(self, make: Callable[[], Service]) -> None:
+        """`make` raises ClientError if the settings of the service cannot be used."""
+        self._make = make
+        self._service: Service | None = None
+        self._under_way = 0
+        self.answered = 0
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self._service is None:
+            self._service = self._made()
+        self._under_way += 1
+        try:
+            await self._service.app(scope, receive, send)
+        finally:
+            self._under_way -= 1
+            self.answered += 1
+
+    def _made(self) -> Service:
+        try:
+            return self._make()
+        except ClientError as error:
+            text = f"This service cannot start: {error}"
+            log.error("%s", escape_lines(text))
+            return Service(JSONResponse({"error_code": 500, "message": text}, 500))
+
+    def is_busy(self) -> bool:
+        return self._under_way > 0 or (self._service is not None and self._service.is_busy())
+
+    def close(self) -> None:
+        if self._service is not None:
+            self._service.close()

@@ -20,6 +20,8 @@ ELSEWHERE = (
         "cluster unregister",
         "top\n",
         "console\n",
+        "registry",
+        "rest",
     ),
     *("group delete", "group import", "group seek", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),

@@ -253,9 +253,9 @@ DIFFERENCES: tuple[Difference, ...] = (
     Difference(
         "DescribeConfigs",
         "the_broker",
-        r"configs\.(barnabas\.|console\.|metrics\.(port|host|names)\b|java\.|org\.apache\.kafka\.)",
-        "There are keys of our own: metrics.host, metrics.port, metrics.names, those which begin with barnabas or "
-        "console, and what KAFKA_OPTS sets as Java's properties.",
+        r"configs\.(barnabas\.|console\.|gateway\.|metrics\.(port|host|names)\b|java\.|org\.apache\.kafka\.)",
+        "There are keys of our own: metrics.host, metrics.port, metrics.names, those which begin with barnabas, "
+        "console or gateway, and what KAFKA_OPTS sets as Java's properties.",
         "They set what Apache Kafka does not have.",
     ),
     Difference(

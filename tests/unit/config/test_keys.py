@@ -98,7 +98,13 @@ USED_BY_CONFIG = {
     "log.roll.hours",
     "log.roll.jitter.hours",
     "authorizer.class.name",
+    "console.host",
     "console.port",
+    "gateway.host",
+    "gateway.registry.config",
+    "gateway.registry.port",
+    "gateway.rest.config",
+    "gateway.rest.port",
     "process.roles",
     "security.inter.broker.protocol",
 }

@@ -121,6 +121,7 @@ def test_ports_that_are_none_stay_so(tmp_path: Path) -> None:
 
 def test_one_of_them_has_the_console(tmp_path: Path) -> None:
     assert [config.console_port for config in nodes(tmp_path, 3, "console.port=8080\n")] == [8080, -1, -1]
+    assert [config.gateway_rest_port for config in nodes(tmp_path, 2, "gateway.rest.port=8082\n")] == [8082, -1]
 
 
 @pytest.mark.parametrize(("count", "replicas", "in_sync"), [(1, 1, 1), (2, 2, 1), (3, 3, 2), (8, 3, 2)])

@@ -1,4 +1,4 @@
-"""The console of a node: a port that waits, and a process that comes and goes."""
+"""The gateway of a node: ports that wait, and a process that comes and goes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ import pytest
 
 from broker.environment.environment import real_environment
 from broker.environment.errors import StartupError
-from broker.web.console import ConsoleDoor
+from broker.web.gateway import GatewayDoor
 from config.listeners import Endpoint
 from config.properties import load_node_config
 from tests.support.node import ROOT
@@ -26,29 +26,28 @@ from tests.support.waiting import until
 
 CLIENTS = Endpoint("PLAINTEXT", "PLAINTEXT", "127.0.0.1", 1)
 """Nobody is there, and the files of the pages need nobody."""
+WITHOUT_APIS = ("gateway.registry.port=-1", "gateway.rest.port=-1")
 
 
-def door_of(directory: Path, *overrides: str) -> ConsoleDoor:
-    config = load_node_config(overrides=[f"log.dirs={directory}", "console.port=0", *overrides]).config
-    return ConsoleDoor(config, real_environment(2))
+def door_of(directory: Path, *overrides: str) -> GatewayDoor:
+    config = load_node_config(overrides=[f"log.dirs={directory}", "console.port=0", *WITHOUT_APIS, *overrides]).config
+    return GatewayDoor(config, real_environment(2))
 
 
 @pytest.fixture
-async def door(tmp_path: Path) -> AsyncIterator[ConsoleDoor]:
+async def door(tmp_path: Path) -> AsyncIterator[GatewayDoor]:
     made = door_of(tmp_path)
-    made.bind()
+    await made.bind()
     made.open([CLIENTS])
     yield made
     await made.close()
 
 
-async def style(door: ConsoleDoor) -> bytes:
+async def style(door: GatewayDoor) -> bytes:
     """Asks for a file, as a browser does."""
 
     def ask() -> bytes:
-        assert door._bound is not None
-        host, port = door._bound.getsockname()
-        connection = HTTPConnection(host, port, timeout=60)
+        connection = HTTPConnection(door.urls["console"].removeprefix("http://"), timeout=60)
         connection.request("GET", "/static/console.css")
         answer = connection.getresponse().read()
         connection.close()
@@ -57,7 +56,7 @@ async def style(door: ConsoleDoor) -> bytes:
     return await asyncio.to_thread(ask)
 
 
-async def test_the_first_visitor_starts_the_process(door: ConsoleDoor) -> None:
+async def test_the_first_visitor_starts_the_process(door: GatewayDoor) -> None:
     await asyncio.sleep(0)
     assert door._process is None
     assert b"color-scheme" in await style(door)
@@ -68,7 +67,7 @@ async def test_the_first_visitor_starts_the_process(door: ConsoleDoor) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-async def test_after_its_end_the_next_visitor_starts_another(door: ConsoleDoor, number: int) -> None:
+async def test_after_its_end_the_next_visitor_starts_another(door: GatewayDoor, number: int) -> None:
     await style(door)
     assert door._process is not None
     door._process.send_signal(number)
@@ -77,19 +76,19 @@ async def test_after_its_end_the_next_visitor_starts_another(door: ConsoleDoor, 
 
 
 async def test_a_process_that_cannot_serve_is_not_started_again(
-    door: ConsoleDoor, caplog: pytest.LogCaptureFixture
+    door: GatewayDoor, caplog: pytest.LogCaptureFixture
 ) -> None:
     door._order = b"no order"
     with pytest.raises(OSError):
         await style(door)
-    await until(lambda: door._bound is None)
-    assert "the console has ended with 1" in caplog.text
+    await until(lambda: not door._bound)
+    assert "the gateway has ended with 1" in caplog.text
 
 
 async def test_from_other_machines_it_has_a_key(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     door = door_of(tmp_path, "console.host=0.0.0.0")
-    door.bind()
+    await door.bind()
     door.open([CLIENTS])
     assert re.search(r"the console is at http://127\.0\.0\.1:\d+/\?access_key=[\w-]{22}$", caplog.text, re.MULTILINE)
     await door.close()
@@ -99,19 +98,59 @@ async def test_without_a_listener_that_all_may_use_there_is_none(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     door = door_of(tmp_path)
-    door.bind()
+    await door.bind()
     door.open([Endpoint("SSL", "SSL", None, 1), Endpoint("CONTROLLER", "PLAINTEXT", None, 2)])
-    assert door._bound is None and "needs a PLAINTEXT listener" in caplog.text
+    assert not door._bound and "needs a SASL_SSL or SASL_PLAINTEXT or PLAINTEXT listener" in caplog.text
     await door.close()
 
 
-async def test_a_port_that_was_asked_for_has_to_be_free(tmp_path: Path) -> None:
+async def test_a_port_that_was_asked_for_has_to_be_free(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("broker.web.gateway.BIND_TRIES", 1)
     (port,) = free_ports(1)
     first, second = (door_of(tmp_path, f"console.port={port}") for _ in range(2))
-    first.bind()
+    await first.bind()
     with pytest.raises(StartupError, match=r"console\.port: .*in use"):
-        second.bind()
+        await second.bind()
     await first.close()
+
+
+async def test_a_node_waits_for_the_port_of_its_predecessor(tmp_path: Path) -> None:
+    (port,) = free_ports(1)
+    first, second = (door_of(tmp_path, f"console.port={port}") for _ in range(2))
+    await first.bind()
+    binding = asyncio.ensure_future(second.bind())
+    await asyncio.sleep(0)
+    assert not binding.done()
+    await first.close()
+    await binding
+    await second.close()
+
+
+async def test_a_process_that_is_forgotten_makes_room_for_another(door: GatewayDoor) -> None:
+    await door.forget()
+    await style(door)
+    assert door._process is not None
+    pid = door._process.pid
+    await door.forget()
+    assert not psutil.pid_exists(pid)
+    assert b"color-scheme" in await style(door)
+
+
+async def test_a_registry_needs_a_login_of_its_own(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    door = door_of(tmp_path, "gateway.registry.port=0", "gateway.rest.port=0")
+    await door.bind()
+    door.open([Endpoint("SASL_PLAINTEXT", "SASL_PLAINTEXT", None, 1)])
+    assert set(door.urls) == {"console", "rest"}
+    assert "a login into the file of gateway.registry.config" in caplog.text
+    await door.close()
+
+
+async def test_a_way_around_the_logins_is_warned_of(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    door = door_of(tmp_path, "gateway.registry.port=0", "gateway.host=0.0.0.0")
+    await door.bind()
+    door.open([CLIENTS, Endpoint("SASL_PLAINTEXT", "SASL_PLAINTEXT", None, 2)])
+    assert "anyone who reaches the schema registry uses listener PLAINTEXT://127.0.0.1:1 without" in caplog.text
+    await door.close()
 
 
 def test_a_node_imports_nothing_of_it() -> None:

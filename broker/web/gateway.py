@@ -1,0 +1,229 @@
+"""The console, schema registry and REST proxy of a node, which cost nothing until somebody asks.
+
+The node holds sockets that listen, and accepts nothing there. The first connection has it start the process that
+answers (`gateway/for_node.py`), which takes the connections itself. That process ends when nobody has asked for a
+while, and the node watches the sockets again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import socket
+from collections.abc import Sequence
+from contextlib import suppress
+from ipaddress import ip_address
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+
+from broker.environment.environment import Environment
+from broker.environment.errors import StartupError
+from broker.network.sockets import bind_all, close_all, start_listening
+from client.credentials.outgoing import PLAINTEXT
+from config.gateway import Offer, advertised_host, client_properties, listener_for, offers, protocols_of
+from config.listeners import Endpoint, HostPort
+from config.node_config import NodeConfig
+from config.services import APIS, CONSOLE
+from protocol.ids import uuid_to_string
+
+if TYPE_CHECKING:
+    import subprocess
+
+log = logging.getLogger(__name__)
+
+COMMAND: Final = "gateway-for-node"
+BACKLOG: Final = 1024
+"""Connections wait here while the process starts."""
+BIND_TRIES: Final = 20
+BIND_PAUSE_S: Final = 0.1
+"""The process of a node that was killed has the ports for a moment longer."""
+LEAVE_S: Final = 3.0
+"""A registry and the consumers of a REST proxy have so long to leave their groups."""
+
+
+class GatewayDoor:
+    def __init__(self, config: NodeConfig, environment: Environment) -> None:
+        self._config = config
+        self._environment = environment
+        self._bound: dict[socket.socket, Offer] = {}
+        self._channel: socket.socket | None = None
+        """Our end of the standard input of the process. It ends with the process."""
+        self._process: subprocess.Popen[bytes] | None = None
+        self._changing: asyncio.Task[None] | None = None
+        """Starts the process, or waits for its end."""
+        self._order = b""
+        """The process is told this."""
+        self.urls: dict[str, str] = {}
+        """By the name of the service."""
+
+    async def bind(self) -> None:
+        """Takes the ports of the node's services. Raises StartupError or ConfigError."""
+        for offer in list(offers(self._config)):
+            try:
+                self._bound[await _listening(offer)] = offer
+            except OSError as error:
+                self._let_go()
+                raise StartupError(f"{offer.key}: {error.strerror or error}") from None
+
+    def open(self, endpoints: Sequence[Endpoint]) -> None:
+        """Logs the addresses, and waits for the first connection. `endpoints` are the listeners of the node."""
+        orders = []
+        is_secured = any(each.security_protocol != PLAINTEXT for each in endpoints)
+        for bound, offer in list(self._bound.items()):
+            protocols = protocols_of(offer)
+            listener = listener_for(self._config, endpoints, protocols)
+            if listener is None:
+                log.warning("there is no %s: %s", _title(offer), _why_not(offer, protocols))
+                del self._bound[bound]
+                bound.close()
+            else:
+                orders.append(self._order_of(bound, offer, listener))
+                if offer.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
+                    log.warning("anyone who reaches the %s uses listener %s without a login", _title(offer), listener)
+        self._order = msgspec.json.encode(orders)
+        self._watch()
+
+    def _order_of(self, bound: socket.socket, offer: Offer, listener: Endpoint) -> dict[str, Any]:
+        host, port = bound.getsockname()[:2]
+        ip = ip_address(host)
+        needs_key = offer.name == CONSOLE and _is_open_to_others(bound, listener)
+        key = uuid_to_string(self._environment.random.uuid()) if needs_key else ""
+        scheme = "https" if any(each.startswith("ssl.keystore.") for each in offer.properties) else "http"
+        url = self.urls[offer.name] = f"{scheme}://{HostPort('127.0.0.1' if ip.is_unspecified else host, port)}"
+        log.info("the %s is at %s/%s", _title(offer), url, key and f"?access_key={key}")
+        return {
+            "name": offer.name,
+            "descriptor": bound.fileno(),
+            "url": url,
+            "host": (ip.is_unspecified and advertised_host(self._config, listener)) or offer.host,
+            "client": client_properties(self._config, listener),
+            "properties": offer.properties,
+            "is_read_only": self._config.console_read_only,
+            "key": key,
+        }
+
+    async def forget(self) -> None:
+        """Ends the process at once, with all that it remembers. The next connection starts another."""
+        await self._settle()
+        if self._process is not None:
+            self._process.kill()
+            self._ended()
+            await self._settle()
+
+    async def close(self) -> None:
+        await self._settle()
+        self._let_go()
+        if self._process is not None:
+            process = self._process
+            self._ended()  # It leaves when its standard input ends.
+            assert self._changing is not None
+            with suppress(TimeoutError):
+                await asyncio.wait_for(asyncio.shield(self._changing), LEAVE_S)
+            process.kill()
+            await self._settle()
+
+    async def _settle(self) -> None:
+        while self._changing is not None and not self._changing.done():
+            await self._changing
+
+    def _let_go(self) -> None:
+        self._unwatch()
+        close_all(self._bound)
+        self._bound.clear()
+
+    def _watch(self) -> None:
+        for bound in self._bound:
+            asyncio.get_running_loop().add_reader(bound.fileno(), self._wake)
+
+    def _unwatch(self) -> None:
+        for bound in self._bound:
+            asyncio.get_running_loop().remove_reader(bound.fileno())
+
+    def _wake(self) -> None:
+        """Is called when a connection waits."""
+        self._unwatch()
+        self._changing = asyncio.get_running_loop().create_task(self._start())
+
+    async def _start(self) -> None:
+        from broker.environment.own_process import start_own_process  # slow to import, and few nodes need it
+
+        ours, theirs = socket.socketpair()
+        with theirs:
+            try:
+                self._process = await self._environment.executor.run(
+                    start_own_process, COMMAND, theirs, [bound.fileno() for bound in self._bound]
+                )
+            except OSError as error:
+                ours.close()
+                log.warning("the gateway cannot be started: %s", error)
+                self._let_go()
+                return
+        self._channel = ours
+        ours.setblocking(False)
+        with suppress(OSError):  # A process that is gone already shows at the channel.
+            await asyncio.get_running_loop().sock_sendall(ours, self._order + b"\n")
+        asyncio.get_running_loop().add_reader(ours.fileno(), self._ended)
+
+    def _ended(self) -> None:
+        """Is called when the process has closed its end, since it sends nothing."""
+        assert self._channel is not None and self._process is not None
+        loop = asyncio.get_running_loop()
+        loop.remove_reader(self._channel.fileno())
+        self._channel.close()
+        self._channel = None
+        self._changing = loop.create_task(self._reap(self._process))
+
+    async def _reap(self, process: subprocess.Popen[bytes]) -> None:
+        code = await self._environment.executor.run(process.wait)
+        self._process = None
+        if code > 0:
+            # It would do so again. A client is refused now, and does not wait for ever.
+            log.warning("the gateway has ended with %d, and its standard error output says why", code)
+            self._let_go()
+        else:
+            self._watch()
+
+
+async def _listening(offer: Offer) -> socket.socket:
+    """Returns a socket at the first port that is free. Raises OSError."""
+    *others, last = offer.ports
+    for port in others:
+        with suppress(OSError):
+            return _listening_at(offer.host, port)
+    for _ in range(BIND_TRIES):
+        try:
+            return _listening_at(offer.host, last)
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+        await asyncio.sleep(BIND_PAUSE_S)
+    return _listening_at(offer.host, last)
+
+
+def _listening_at(host: str, port: int) -> socket.socket:
+    first, *others = bind_all(host, port)
+    close_all(others)  # A name such as localhost has several addresses, and clients try each.
+    try:
+        start_listening([first], BACKLOG)
+    except OSError:
+        first.close()
+        raise
+    return first
+
+
+def _is_open_to_others(bound: socket.socket, listener: Endpoint) -> bool:
+    return listener.security_protocol == PLAINTEXT and not ip_address(bound.getsockname()[0]).is_loopback
+
+
+def _title(offer: Offer) -> str:
+    return APIS[offer.name].title if offer.name in APIS else offer.name
+
+
+def _why_not(offer: Offer, protocols: Sequence[str]) -> str:
+    lack = f"it needs a {' or '.join(protocols)} listener for clients"
+    if offer.name == CONSOLE:
+        return f"{lack}. `barnabas console --command-config FILE` brings a certificate"
+    keys = f"{APIS[offer.name].client}security.protocol"
+    return f"{lack}. For another listener, put {keys} and a login into the file of gateway.{offer.name}.config"

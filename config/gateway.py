@@ -1,0 +1,106 @@
+"""Which services of the gateway a node offers, where, and by which of its listeners they reach the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from config.checks import BUILT_IN
+from config.definition import ConfigError
+from config.listeners import Endpoint
+from config.node_config import CONSOLE_PORT, REGISTRY_PORT, REST_PORT, NodeConfig
+from config.property_file import read_properties
+from config.services import APIS, CONSOLE, CONSOLE_PORTS, REGISTRY, REST
+from config.single_node import is_single_node
+
+_OF_TRUST = ("ssl.truststore.", "ssl.endpoint.identification.algorithm")
+
+
+class Offer(NamedTuple):
+    name: str
+    key: str
+    """The key of its port."""
+    host: str
+    ports: Sequence[int]
+    """The service gets the first that is free."""
+    properties: Mapping[str, str]
+    """Those of its own file."""
+
+
+def offers(config: NodeConfig) -> Iterator[Offer]:
+    """Yields the services of a node. Raises ConfigError if the file of one cannot be read.
+
+    A node has them without being asked only if nobody has said how it listens either."""
+    listeners = config.sources.get("listeners")
+    is_plain = listeners in (BUILT_IN, "--port") and is_single_node(config)
+    # Commands and clients take the registry at the usual port for that of the node at the usual port.
+    usual = {api.name: (api.port, 0) if listeners == BUILT_IN else (0,) for api in APIS.values()}
+    for name, key, port, host, file in (
+        (CONSOLE, CONSOLE_PORT, config.console_port, config.console_host, None),
+        (
+            REGISTRY.name,
+            REGISTRY_PORT,
+            config.gateway_registry_port,
+            config.gateway_host,
+            config.gateway_registry_config,
+        ),
+        (REST.name, REST_PORT, config.gateway_rest_port, config.gateway_host, config.gateway_rest_config),
+    ):
+        if port >= 0 or (is_plain and key not in config.original):
+            properties = _properties(f"gateway.{name}.config", file) if file else {}
+            yield Offer(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
+
+
+def _properties(key: str, file: str) -> dict[str, str]:
+    try:
+        return {each.key: each.value for each in read_properties(Path(file))}
+    except ConfigError as error:
+        raise ConfigError(f"{key}: {error}") from None
+
+
+def protocols_of(offer: Offer) -> Sequence[str]:
+    """Returns the security protocols by which a service can reach the cluster, the best first."""
+    api = APIS.get(offer.name)
+    if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in offer.properties):
+        return [api.protocol(offer.properties)]
+    # These need no login of their own. Where clients log in, visitors do: an open listener may be for nodes alone.
+    return ["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"]
+
+
+def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: Sequence[str]) -> Endpoint | None:
+    """Returns the listener that a service uses, with a host that the node's own machine reaches."""
+    fitting = [
+        each
+        for each in endpoints
+        if each.security_protocol in protocols and not config.is_controller_listener(each.listener_name)
+    ]
+    # The addresses that other listeners advertise may be of use outside a container only.
+    best = min(
+        fitting,
+        key=lambda each: (
+            protocols.index(each.security_protocol),
+            each.listener_name != config.inter_broker_listener_name,
+        ),
+        default=None,
+    )
+    if best is not None and best.security_protocol.endswith("SSL"):
+        return best._replace(host=advertised_host(config, best) or best.host or "localhost")  # as in its certificate
+    return best and best._replace(host=best.host or "127.0.0.1")
+
+
+def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
+    return next(
+        (each.host for each in config.advertised_listeners if each.listener_name == listener.listener_name), None
+    )
+
+
+def client_properties(config: NodeConfig, listener: Endpoint) -> dict[str, str]:
+    """Returns the properties of a client of the listener. They have no login: the node's own stays with the node."""
+    properties = config.listener_properties(listener.listener_name)
+    trust = {key: text for key, text in properties.items() if key.startswith(_OF_TRUST)}
+    return {
+        **(trust if listener.security_protocol.endswith("SSL") else {}),
+        "bootstrap.servers": listener.address,
+        "security.protocol": listener.security_protocol,
+    }

@@ -1,0 +1,44 @@
+"""The services of the gateway, and the names by which their settings are known.
+
+Registry and REST proxy take the properties and the variables of Confluent's, so that files and containers stay as they
+are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+CONSOLE: Final = "console"
+CONSOLE_PORTS: Final = (8080, *range(8083, 8100), 0)
+"""People look for a schema registry and a REST proxy at the two that are left out."""
+
+
+class Api(NamedTuple):
+    name: str
+    """That of its command, and of its keys in a node's file."""
+    title: str
+    port: int
+    variables: str
+    """Its environment variables begin with this."""
+    java_variable: str
+    """Confluent's scripts pass this variable to Java. It may name a file with logins."""
+    client: str
+    """The properties of its own Kafka client begin with this."""
+
+    @property
+    def bootstrap_key(self) -> str:
+        return f"{self.client}bootstrap.servers"
+
+    def client_properties(self, properties: Mapping[str, str]) -> dict[str, str]:
+        """Returns the properties of its Kafka client, under the names that every client has."""
+        return {key.removeprefix(self.client): text for key, text in properties.items() if key.startswith(self.client)}
+
+    def protocol(self, properties: Mapping[str, str]) -> str:
+        """Returns the security protocol of its Kafka client."""
+        return properties.get(f"{self.client}security.protocol", "").strip().upper() or "PLAINTEXT"
+
+
+REGISTRY: Final = Api("registry", "schema registry", 8081, "SCHEMA_REGISTRY_", "SCHEMA_REGISTRY_OPTS", "kafkastore.")
+REST: Final = Api("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
+APIS: Final = {api.name: api for api in (REGISTRY, REST)}

@@ -1,0 +1,120 @@
+"""From the properties of a registry or a REST proxy to its service, in a node's gateway and alone."""
+
+from __future__ import annotations
+
+import logging
+import re
+import socket
+import ssl
+from collections.abc import Mapping
+from importlib import import_module
+from ipaddress import ip_address
+from typing import Final
+
+from starlette.types import ASGIApp
+
+from client.addresses import Address, own_host_name, parse_addresses
+from client.credentials.errors import CredentialsError
+from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing, read_file
+from client.errors import ClientError
+from client.escaping import escape
+from client.settings import Settings, settings_of
+from config.services import REGISTRY, Api
+from gateway.http.guard import ApiGuard
+from gateway.http.server import Listener
+from gateway.http.service import Service, Surroundings
+
+log = logging.getLogger(__name__)
+
+AUTHENTICATION: Final = "authentication.method"
+CONNECTIONS_MAX: Final = 4000
+"""Each producer and each consumer with schemas may keep one."""
+_LOGINS: Final = ("sasl.jaas.config", "sasl.mechanism", "java.security.auth.login.config")
+_PLUGINS: Final = re.compile(r".*(resource\.extension\.class|servlet\.initializor\.classes)")
+_OWN_KEYS: Final = re.compile(
+    r"listeners|port|host\.name|advertised\.listeners|bootstrap\.servers|debug|(schema\.registry\.)?inter\.instance\..*"
+    r"|authentication\.method|access\.control\.allow\.(origin|methods|headers)|ssl\..*|kafkastore\.connection\.url"
+)
+_CLIENT_KEYS: Final = re.compile(r"bootstrap\.servers|security\.protocol|(ssl|sasl|java|org\.apache\.kafka)\..*")
+_CLIENT_AUTHENTICATION: Final = {"true": "required", "false": "none"}
+
+
+def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[str, int]) -> Service:
+    """Returns the service that listens at `bound`. Raises ClientError if its properties cannot be used."""
+    module = import_module(f"gateway.{api.name}.serving")
+    client = api.client_properties(properties)
+    has_logins = _has_logins(api, properties)
+    # A REST proxy whose visitors log in does nothing by itself.
+    needs_login = api is REGISTRY or not has_logins or any(key in client for key in _LOGINS)
+    ip = ip_address(bound[0])
+    host = properties.get("host.name", "").strip()
+    if host in ("", "0.0.0.0", "::"):
+        host = own_host_name() if ip.is_unspecified else bound[0]
+    surroundings = Surroundings(
+        parse_addresses(client["bootstrap.servers"]),
+        settings_of(client) if needs_login else settings_without_login(client),
+        properties.get("advertised.listeners", "").partition(",")[0].strip() or f"{scheme}://{Address(host, bound[1])}",
+        properties,
+        has_logins,
+    )
+    service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(surroundings)
+    unknown = [key for key in properties if key not in module.KEYS and not _is_heeded(api, key)]
+    if unknown:
+        log.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
+    if not has_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
+        log.warning("anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION)
+    # Only this machine reaches a loopback address, so any other name is a stranger's that points here.
+    names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
+    return service._replace(app=ApiGuard(service.app, names, properties.get("access.control.allow.origin", "")))
+
+
+def _is_heeded(api: Api, key: str) -> bool:
+    is_of_client = key.startswith(api.client) and _CLIENT_KEYS.fullmatch(key.removeprefix(api.client))
+    return bool(is_of_client or _OWN_KEYS.fullmatch(key))
+
+
+def _has_logins(api: Api, properties: Mapping[str, str]) -> bool:
+    """Tells whether visitors log in. They do wherever the cluster has users, unless the properties say otherwise."""
+    has_users = api.protocol(properties) in OVER_SASL
+    method = properties.get(AUTHENTICATION, "").strip().upper() or ("BASIC" if has_users else "NONE")
+    if method not in ("NONE", "BASIC", "BEARER"):
+        raise ClientError(f"{AUTHENTICATION}={method} must be NONE, BASIC or BEARER")
+    if method != "NONE" and not has_users:
+        raise ClientError(
+            f"{AUTHENTICATION}={method} checks logins at the cluster, so {api.client}security.protocol must be "
+            "SASL_SSL or SASL_PLAINTEXT"
+        )
+    for key, text in properties.items():
+        if method == "NONE" and _PLUGINS.fullmatch(key) and "security" in text.lower():
+            raise ClientError(f"{key} asks for security by a Java class: set {AUTHENTICATION}=BASIC in its place")
+    return method != "NONE"
+
+
+def settings_without_login(client: Mapping[str, str]) -> Settings:
+    """Returns settings from which the logins of visitors are made. Raises ClientError."""
+    protocol = client["security.protocol"].strip().upper()
+    if protocol not in OVER_SASL:
+        return settings_of(client)
+    from client.credentials.sasl_login import NoLogin
+
+    try:
+        return Settings(security=Outgoing(protocol, client, login=NoLogin("only its visitors have logins")))
+    except CredentialsError as error:
+        raise ClientError(f"security.protocol={protocol}: {error}") from None
+
+
+def listening_with(bound: socket.socket, app: ASGIApp, scheme: str, properties: Mapping[str, str]) -> Listener:
+    """Raises ClientError if the keys and certificates for https cannot be used."""
+    return Listener(bound, app, _tls(properties) if scheme == "https" else None, CONNECTIONS_MAX)
+
+
+def _tls(properties: Mapping[str, str]) -> ssl.SSLContext:
+    from client.credentials.contexts import CLIENT_AUTH, server_context
+    from client.credentials.stores import read_stores
+
+    wanted = (properties.get("ssl.client.authentication") or properties.get(CLIENT_AUTH) or "none").strip().lower()
+    properties = {**properties, CLIENT_AUTH: _CLIENT_AUTHENTICATION.get(wanted, wanted)}
+    try:
+        return server_context(properties, read_stores(properties, read_file))
+    except CredentialsError as error:
+        raise ClientError(f"https: {error}") from None

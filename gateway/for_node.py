@@ -1,0 +1,101 @@
+"""The process that a node starts at the first connection to its console, registry or REST proxy.
+
+`broker/web/gateway.py` gives it the listening sockets and a line of orders. Each service is made at its first request.
+The process ends when nobody has asked for a while, or when the node is gone, even if it was killed: then its standard
+input ends.
+"""
+
+from __future__ import annotations
+
+import socket
+import sys
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+from select import select
+from typing import Final
+
+import msgspec
+
+from client.addresses import parse_addresses
+from client.advice import advising_for
+from config.services import APIS, CONSOLE, REGISTRY, REST
+from gateway.apis import api_of, listening_with, settings_without_login
+from gateway.http.server import Listener, serve
+from gateway.http.service import OnDemand, Service
+
+CHANNEL: Final = 0
+QUIET_S: Final = 300.0
+"""A page that is open and in view asks every few seconds."""
+LOOK_S: Final = 5.0
+
+
+class Order(msgspec.Struct):
+    """One service."""
+
+    name: str
+    descriptor: int
+    url: str
+    """This machine reaches it here."""
+    host: str
+    """Other machines know it by this name."""
+    client: dict[str, str]
+    """The properties of a client of the node, without a login."""
+    properties: dict[str, str]
+    is_read_only: bool
+    key: str
+
+
+def main() -> int:
+    orders = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[Order])
+    registry_url = next((order.url for order in orders if order.name == REGISTRY.name), "")
+    listeners, services = [], []
+    for order in orders:
+        bound = socket.socket(fileno=order.descriptor)
+        if order.name == CONSOLE:
+            service = OnDemand(partial(_console, order, registry_url))
+            listeners.append(Listener(bound, service))
+        else:
+            properties = _properties(order, registry_url)
+            scheme = order.url.partition(":")[0]
+            service = OnDemand(partial(api_of, APIS[order.name], properties, scheme, bound.getsockname()[:2]))
+            listeners.append(listening_with(bound, service, scheme, properties))
+        services.append(service)
+    with advising_for(orders[0].client["bootstrap.servers"], None):
+        serve(listeners, [service.close for service in services], until=partial(wait_for_end, services))
+
+
+def _console(order: Order, registry_url: str) -> Service:
+    from gateway.console.serving import console_of
+
+    return Service(
+        console_of(
+            parse_addresses(order.client["bootstrap.servers"]),
+            settings_without_login(order.client),
+            is_read_only=order.is_read_only,
+            key=order.key,
+            names=[order.host],
+        )
+    )
+
+
+def _properties(order: Order, registry_url: str) -> dict[str, str]:
+    """Returns the properties of a service: those of its file, and below them the facts that the node knows."""
+    api = APIS[order.name]
+    known = {f"{api.client}{key}": text for key, text in order.client.items()} | {"host.name": order.host}
+    if api is REST and registry_url:
+        known["schema.registry.url"] = registry_url
+    return known | order.properties
+
+
+def wait_for_end(
+    services: Sequence[OnDemand], quiet_s: float = QUIET_S, clock: Callable[[], float] = time.monotonic
+) -> None:
+    """Returns when the node is gone, or when no service has been needed for `quiet_s`."""
+    needed_s, answered = clock(), 0
+    while clock() - needed_s < quiet_s:
+        if select([CHANNEL], [], [], min(LOOK_S, quiet_s))[0]:
+            return  # The node sends nothing more: this is its end.
+        before, answered = answered, sum(service.answered for service in services)
+        if answered != before or any(service.is_busy() for service in services):
+            needed_s = clock()

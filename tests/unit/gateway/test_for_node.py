@@ -1,0 +1,74 @@
+"""When the process of a node's gateway ends, and when its services are made."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from collections.abc import Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from starlette.responses import PlainTextResponse
+
+from client.errors import ClientError
+from gateway import for_node
+from gateway.http.service import OnDemand, Service
+from tests.support.asgi import ask
+
+
+@pytest.fixture
+def ends(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
+    """The two ends of the standard input of the process."""
+    theirs, ours = os.pipe()
+    monkeypatch.setattr(for_node, "CHANNEL", theirs)
+    monkeypatch.setattr(for_node, "LOOK_S", 0)
+    yield SimpleNamespace(theirs=theirs, ours=ours)
+    os.close(theirs)
+
+
+def test_it_ends_with_the_node(ends: Any) -> None:
+    os.close(ends.ours)
+    seconds = itertools.count()
+    for_node.wait_for_end([], 3600, lambda: next(seconds))
+    assert next(seconds) < 10
+
+
+@pytest.mark.parametrize(("asked_until", "busy_until", "end"), [(1, 0, 10), (100, 0, 110), (1, 200, 210)])
+def test_it_ends_when_nobody_needs_it(ends: Any, asked_until: int, busy_until: int, end: int) -> None:
+    now = -1
+    service = OnDemand(lambda: Service(PlainTextResponse(""), is_busy=lambda: now < busy_until))
+
+    def clock() -> float:
+        nonlocal now
+        now += 1
+        if now < asked_until and now % 5 == 0:
+            ask(service, "/")
+        return now
+
+    for_node.wait_for_end([service], 10, clock)
+    assert abs(now - end) <= 5
+    os.close(ends.ours)
+
+
+def test_a_service_is_made_once_at_its_first_request() -> None:
+    happened: list[str] = []
+
+    def make() -> Service:
+        happened.append("made")
+        return Service(PlainTextResponse("here"), close=lambda: happened.append("closed"))
+
+    OnDemand(make).close()
+    service = OnDemand(make)
+    assert not happened and not service.is_busy()
+    assert [ask(service, "/").text for _ in range(2)] == ["here", "here"]
+    service.close()
+    assert happened == ["made", "closed"]
+
+
+def test_a_service_that_cannot_start_names_the_cause() -> None:
+    def make() -> Service:
+        raise ClientError("the level must be NONE")
+
+    answer = ask(OnDemand(make), "/")
+    assert answer.status == 500 and "cannot start: the level must be NONE" in answer.text
