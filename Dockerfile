@@ -22,7 +22,7 @@ RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --n
 FROM ${PYTHON_IMAGE}
 # What health checks of compose files call.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends netcat-openbsd procps \
+    && apt-get install -y --no-install-recommends curl netcat-openbsd procps \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 # Group 0 may write wherever the node does, for clusters that give every container a user of its own.
 RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash barnabas \

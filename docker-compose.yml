@@ -2,6 +2,7 @@
 #   docker compose up -d --wait
 # Bootstrap servers, from this host: localhost:9092,localhost:9093,localhost:9094; from other containers of the network:
 # node1:19092,node2:19092,node3:19092. Prometheus: http://localhost:9090, Grafana: http://localhost:3000.
+# Schema registry: http://localhost:8081, REST proxy: http://localhost:8082; from other containers: each node has both.
 # Ports are opened on this host only, because nobody has to log in; docker-compose.secure.yml has TLS, users and rights.
 # Others for all of them: see the variables below.
 name: barnabas
@@ -29,6 +30,10 @@ x-cluster: &cluster
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
+  # These cost nothing until somebody asks.
+  KAFKA_GATEWAY_HOST: 0.0.0.0
+  KAFKA_GATEWAY_REGISTRY_PORT: 8081
+  KAFKA_GATEWAY_REST_PORT: 8082
 
 services:
   node1:
@@ -37,7 +42,10 @@ services:
       <<: *cluster
       KAFKA_NODE_ID: 1
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node1:19092,EXTERNAL://localhost:${NODE1_PORT:-9092}
-    ports: ["127.0.0.1:${NODE1_PORT:-9092}:9092"]
+    ports:
+      - "127.0.0.1:${NODE1_PORT:-9092}:9092"
+      - "127.0.0.1:${REGISTRY_PORT:-8081}:8081"
+      - "127.0.0.1:${REST_PORT:-8082}:8082"
     volumes: ["node1:/var/lib/barnabas/data"]
   node2:
     <<: *node

@@ -2,6 +2,7 @@
 
 It asks /readyz; where metrics are switched off, a listener, as a client would. Where these are is said by the variables
 of the container, or else by what the node itself was started with. It runs every 5 s, so it imports little.
+In a container that runs a schema registry or a REST proxy and no node, it asks that.
 """
 
 import contextlib
@@ -11,6 +12,7 @@ import socket
 import struct
 import sys
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from pathlib import Path
 
 TIMEOUT_S = 3.0
@@ -20,11 +22,16 @@ ANY_HOST = ("", "0.0.0.0", "::")
 HELLO = struct.pack(">ihhih", 10, 18, 0, 1, -1)
 
 
+# By command: the beginning of its variables, its port, and a path that it answers only with the cluster's help.
+SERVICES = {"registry": ("SCHEMA_REGISTRY", "8081", "/subjects?limit=1"), "rest": ("KAFKA_REST", "8082", "/brokers")}
+
+
 def main() -> int:
     settings = from_environment(os.environ)
     reason = why_not(settings)
     if reason is not None and not says_enough(settings):
-        reason = next((why_not(each) for each in of_running_nodes()), reason)
+        of_services = (why_no_service(words, environ) for words, environ, _ in running(*SERVICES))
+        reason = next(chain(map(why_not, of_running_nodes()), of_services), reason)
     sys.stdout.write(f"{reason or 'ready'}\n")
     return 1 if reason else 0
 
@@ -46,14 +53,41 @@ def why_not(settings: Mapping[str, str]) -> str | None:
 
 def why_metrics_say_not(host: str, port: str) -> str | None:
     try:
-        with socket.create_connection(("127.0.0.1" if host in ANY_HOST else host, int(port)), TIMEOUT_S) as connection:
-            connection.sendall(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-            answer = b"".join(iter(lambda: connection.recv(65536), b"")).decode(errors="replace")
+        status, text = get(host, port, "/readyz")
     except (OSError, ValueError) as error:
         return f"port {port}: {error}"
+    return None if status == "200" else text or f"port {port} answers {status}"
+
+
+def why_no_service(words: list[str], environ: Mapping[str, str]) -> str | None:
+    """A demand for a login is an answer, too. A port for https only has to take the connection."""
+    prefix, port, path = SERVICES[words[2]]
+    own = environ.get(f"{prefix}_PORT", "")
+    listener = from_overrides(words).get("listeners") or environ.get(f"{prefix}_LISTENERS", "")
+    match = re.match(r"\s*(https?)://\[?([^,]*?)\]?:([0-9]+)/?\s*(,|$)", listener.lower())
+    scheme, host, port = match.groups()[:3] if match else ("http", "", own if own.isdecimal() else port)
+    port = next(iter(re.findall(r" --port[ =]([0-9]+)", " ".join(words))), port)
+    try:
+        if scheme == "https":
+            connect(host, port).close()
+            return None
+        status, text = get(host, port, path)
+    except (OSError, ValueError) as error:
+        return f"port {port}: {error}"
+    return None if status in ("200", "401") else text or f"port {port} answers {status}"
+
+
+def connect(host: str, port: str) -> socket.socket:
+    return socket.create_connection(("127.0.0.1" if host in ANY_HOST else host, int(port)), TIMEOUT_S)
+
+
+def get(host: str, port: str, path: str) -> tuple[str, str]:
+    """Returns the status and the text of the answer."""
+    with connect(host, port) as connection:
+        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
+        answer = b"".join(iter(lambda: connection.recv(65536), b"")).decode(errors="replace")
     head, _, text = answer.partition("\r\n\r\n")
-    status = head.split(" ", 2)[1:2]
-    return None if status == ["200"] else text.strip() or f"port {port} answers {status}"
+    return "".join(head.split(" ", 2)[1:2]), text.strip()
 
 
 def why_no_client_is_served(settings: Mapping[str, str]) -> str | None:
@@ -63,9 +97,8 @@ def why_no_client_is_served(settings: Mapping[str, str]) -> str | None:
         match = re.fullmatch(r"\s*[^:]*://\[?(.*?)\]?:([0-9]+)\s*", entry)
         if match is None or match[2] == "0":
             continue
-        host = match[1] if "listeners" in settings and match[1] not in ANY_HOST else "127.0.0.1"
         try:
-            with socket.create_connection((host, int(match[2])), TIMEOUT_S) as connection:
+            with connect(match[1] if "listeners" in settings else "", match[2]) as connection:
                 connection.sendall(HELLO)
                 if connection.recv(4):
                     return None
@@ -90,16 +123,21 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, str]:
 
 def of_running_nodes() -> Iterator[dict[str, str]]:
     """What the nodes of this container were started with: file, variables, --override."""
+    for words, environ, folder in running("serve"):
+        yield {**from_files(words, folder), **from_environment(environ), **from_overrides(words)}
+
+
+def running(*commands: str) -> Iterator[tuple[list[str], dict[str, str], Path]]:
+    """Yields the command line, the variables and the folder of each such command in this container."""
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             words = [word.decode(errors="replace") for word in (folder / "cmdline").read_bytes().split(b"\0")[:-1]]
-            if len(words) < 3 or not words[1].endswith("/barnabas") or words[2] != "serve":
+            if len(words) < 3 or not words[1].endswith("/barnabas") or words[2] not in commands:
                 continue
             if os.stat(folder / "ns/net") != os.stat("/proc/self/ns/net"):
                 continue
             entries = (folder / "environ").read_bytes().decode(errors="replace").split("\0")
-            environ = dict(entry.split("=", 1) for entry in entries if "=" in entry)
-            yield {**from_files(words, folder / "cwd"), **from_environment(environ), **from_overrides(words)}
+            yield words, dict(entry.split("=", 1) for entry in entries if "=" in entry), folder / "cwd"
 
 
 def from_files(words: list[str], folder: Path) -> dict[str, str]:

@@ -23,7 +23,15 @@ from tests.support.waiting import wait_until
 
 NODES = ("node1", "node2", "node3")
 TOPIC = "compose-test"
-PORT_VARIABLES = ("NODE1_PORT", "NODE2_PORT", "NODE3_PORT", "PROMETHEUS_PORT", "GRAFANA_PORT")
+PORT_VARIABLES = (
+    "NODE1_PORT",
+    "NODE2_PORT",
+    "NODE3_PORT",
+    "PROMETHEUS_PORT",
+    "GRAFANA_PORT",
+    "REGISTRY_PORT",
+    "REST_PORT",
+)
 
 
 def check(*, grafana: bool, keep: bool) -> Check:

@@ -70,7 +70,9 @@ def test_what_is_advertised_to_this_host_is_published_on_it(variables: dict[str,
         config = load_node_config(None, environ_of(node, **variables)).config
         external = next(each for each in config.advertised_listeners if each.listener_name == "EXTERNAL")
         opened = next(each for each in config.listeners if each.listener_name == "EXTERNAL")
-        assert services[node]["ports"] == [f"127.0.0.1:{external.port}:{opened.port}"]
+        own = [f"127.0.0.1:{external.port}:{opened.port}"]
+        of_gateway = [f"127.0.0.1:{port}:{port}" for port in (config.gateway_registry_port, config.gateway_rest_port)]
+        assert services[node]["ports"] == (own + of_gateway if node == "node1" else own)
         published.append(external.port)
     assert len(set(published)) == 3
     assert not variables or published == [1001, 1002, 1003]
@@ -78,7 +80,7 @@ def test_what_is_advertised_to_this_host_is_published_on_it(variables: dict[str,
 
 def test_every_port_is_open_on_this_host_only() -> None:
     ports = [port for service in compose()["services"].values() for port in service["ports"]]
-    assert len(ports) == 5
+    assert len(ports) == 7
     assert all(port.startswith("127.0.0.1:") for port in ports)
 
 

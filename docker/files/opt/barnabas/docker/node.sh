@@ -27,6 +27,26 @@ take_arguments() {
     done
 }
 
+# Becomes a schema registry or a REST proxy, as confluentinc/cp-schema-registry and cp-kafka-rest are, if the variables
+# name the cluster of one and describe no node. As there, other containers reach it, and nobody has to log in.
+become_service() {
+    local prefix name
+    for name in PROCESS_ROLES LISTENERS ADVERTISED_LISTENERS ADVERTISED_HOST_NAME NODE_ID BROKER_ID ZOOKEEPER_CONNECT; do
+        ! any_of "KAFKA_$name" "KAFKA_CFG_$name" || return 0
+    done
+    [[ ! -e $MOUNTED_FILE ]] || return 0
+    if any_of SCHEMA_REGISTRY_KAFKASTORE_{BOOTSTRAP_SERVERS,CONNECTION_URL}; then
+        prefix=SCHEMA_REGISTRY name=registry
+    elif any_of KAFKA_REST_{BOOTSTRAP_SERVERS,CLIENT_BOOTSTRAP_SERVERS,ZOOKEEPER_CONNECT}; then
+        prefix=KAFKA_REST name=rest
+    else
+        return 0
+    fi
+    any_of "${prefix}_AUTHENTICATION_METHOD" || export "${prefix}_AUTHENTICATION_METHOD=NONE"
+    any_of "${prefix}_LISTENERS" || exec barnabas "$name" --host 0.0.0.0
+    exec barnabas "$name"
+}
+
 configure_node() {
     run_commands
     choose_addresses
