@@ -61,6 +61,14 @@ def client_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
     return context
 
 
+def context_with_system_trust(own: list[str] | None) -> ssl.SSLContext:
+    """Returns a context for servers of HTTPS, which trusts the system's authorities and also the `own` ones."""
+    context = client_context({}, Stores(None, None))
+    if own is not None:
+        _trust(context, own)
+    return context
+
+
 def checks_host(properties: Properties) -> bool:
     algorithm = properties.get(IDENTIFICATION, "https").strip().lower()
     if algorithm not in ("https", ""):

@@ -11,9 +11,9 @@ import logging
 import ssl
 from typing import TYPE_CHECKING
 
-from client.credentials.contexts import client_context
+from client.credentials.contexts import client_context, context_with_system_trust
 from client.credentials.errors import CredentialsError
-from client.credentials.stores import Stores, read_stores, trusted_certificates
+from client.credentials.stores import read_stores, trusted_certificates
 
 if TYPE_CHECKING:
     from client.credentials.sasl_properties import SaslProperties
@@ -27,13 +27,9 @@ def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
     options = {} if module is None else {name: text for name, text in module.options.items() if name.startswith("ssl.")}
     if options:
         return client_context(options, read_stores(options, sasl.read))
-    context = client_context({}, Stores(None, None))
     try:
         own = trusted_certificates(sasl.properties, sasl.read)
     except CredentialsError as error:  # The issuer may have no need of it.
         log.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
-        return context
-    if own is not None:
-        context.load_verify_locations(cadata="".join(own))
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    return context
+        own = None
+    return context_with_system_trust(own)

@@ -1,0 +1,119 @@
+"""Logins and certificates for a registry, from the properties of Confluent's clients.
+
+    basic.auth.credentials.source     USER_INFO (basic.auth.user.info), SASL_INHERIT (sasl.jaas.config), or URL
+    bearer.auth.credentials.source    STATIC_TOKEN (bearer.auth.token), or SASL_OAUTHBEARER_INHERIT
+    schema.registry.ssl.*             the stores, under the names of Kafka's `ssl.*`
+
+Each key may have `schema.registry.` in front. Without a source, the key that is set decides. Without
+`schema.registry.ssl.*` the client trusts the system's authorities and those of `ssl.truststore.*`.
+"""
+
+from __future__ import annotations
+
+import time
+from base64 import b64encode
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from client.credentials.errors import CredentialsError
+from client.credentials.outgoing import read_file
+from client.errors import ClientError
+
+if TYPE_CHECKING:
+    import ssl
+
+PREFIX: Final = "schema.registry."
+URL: Final = f"{PREFIX}url"
+_BASIC: Final = "basic.auth.credentials.source"
+_USER_INFO: Final = "basic.auth.user.info"
+_BEARER: Final = "bearer.auth.credentials.source"
+_TOKEN: Final = "bearer.auth.token"
+_HEADERS: Final = {
+    "bearer.auth.logical.cluster": "target-sr-cluster",
+    "bearer.auth.identity.pool.id": "Confluent-Identity-Pool-Id",
+}
+_OF_LOGINS: Final = (_BASIC, _USER_INFO, _BEARER, _TOKEN, *_HEADERS)
+_OF_STORES: Final = (
+    *(f"ssl.truststore.{each}" for each in ("location", "password", "type", "certificates")),
+    *(f"ssl.keystore.{each}" for each in ("location", "password", "type", "key", "certificate.chain")),
+    *("ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.cipher.suites"),
+)
+KEYS: Final = (URL, *_OF_LOGINS, *(PREFIX + key for key in (*_OF_LOGINS, *_OF_STORES)))
+
+
+def _system_trust() -> ssl.SSLContext:
+    return _context({}, {})
+
+
+class Access(NamedTuple):
+    authorization: Callable[[], str] | None = None
+    """Returns the header `Authorization`. Raises CredentialsError."""
+    tls: Callable[[], ssl.SSLContext] = _system_trust
+    """Makes the context for `https://`. Raises CredentialsError."""
+    headers: Mapping[str, str] = {}
+
+    def logged_in(self, authorization: str | None) -> Access:
+        """Returns the same with another header `Authorization`, or without one."""
+        return self._replace(authorization=None if authorization is None else lambda: authorization)
+
+
+def basic(user: str, password: str) -> str:
+    return f"Basic {b64encode(f'{user}:{password}'.encode(errors='surrogateescape')).decode()}"
+
+
+def access_of(properties: Mapping[str, str]) -> Access:
+    """Raises ClientError."""
+    own = {key.removeprefix(PREFIX): value for key, value in properties.items() if key.startswith(PREFIX)}
+    known = {key: value.strip() for key, value in {**properties, **own}.items() if value.strip()}
+    try:
+        authorization = _bearer(known) or _basic(known)
+    except CredentialsError as error:
+        raise ClientError(f"The login for the Schema Registry: {error}") from None
+    headers = {name: known[key] for key, name in _HEADERS.items() if key in known}
+    stores = {key: value for key, value in own.items() if key.startswith("ssl.")}
+    return Access(authorization, partial(_context, stores, properties), headers)
+
+
+def _basic(properties: Mapping[str, str]) -> Callable[[], str] | None:
+    source = properties.get(_BASIC, "USER_INFO" if _USER_INFO in properties else "URL").upper()
+    if source == "URL":
+        return None
+    if source == "USER_INFO":
+        user, found, password = properties.get(_USER_INFO, "").partition(":")
+        if not found:
+            raise CredentialsError(f"{_USER_INFO} must be USER:PASSWORD")
+    elif source == "SASL_INHERIT":
+        from client.credentials.sasl_properties import SaslProperties
+
+        options = SaslProperties(properties, read_file).module("PLAIN").options
+        user, password = options.get("username", ""), options.get("password", "")
+    else:
+        raise CredentialsError(f"{_BASIC} = {source}: must be USER_INFO, SASL_INHERIT or URL")
+    return partial(basic, user, password)
+
+
+def _bearer(properties: Mapping[str, str]) -> Callable[[], str] | None:
+    source = properties.get(_BEARER, "STATIC_TOKEN" if _TOKEN in properties else "").upper()
+    if not source:
+        return None
+    if source == "STATIC_TOKEN":
+        if _TOKEN not in properties:
+            raise CredentialsError(f"{_TOKEN} is not set")
+        return lambda: f"Bearer {properties[_TOKEN]}"
+    if source != "SASL_OAUTHBEARER_INHERIT":
+        raise CredentialsError(f"{_BEARER} = {source}: must be STATIC_TOKEN or SASL_OAUTHBEARER_INHERIT")
+    from client.credentials.bearer_source import BearerSource
+    from client.credentials.sasl_properties import SaslProperties
+
+    tokens = BearerSource(SaslProperties(properties, read_file), lambda: time.time_ns() // 1_000_000)
+    return lambda: f"Bearer {tokens.token()}"
+
+
+def _context(stores: Mapping[str, str], of_cluster: Mapping[str, str]) -> ssl.SSLContext:
+    from client.credentials.contexts import client_context, context_with_system_trust
+    from client.credentials.stores import read_stores, trusted_certificates
+
+    if stores:
+        return client_context(stores, read_stores(stores, read_file))
+    return context_with_system_trust(trusted_certificates(of_cluster, read_file))

@@ -1,0 +1,242 @@
+"""The calls of a Schema Registry. Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
+
+Each call raises RegistryDown or RegistryRefused. Only schemas by id are cached, because only ids never change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from urllib.parse import quote, urlencode
+
+import msgspec
+
+from client.schemas.access import Access
+from client.schemas.cache import Cache
+from client.schemas.errors import RegistryDown, RegistryRefused, UnusableSchema
+from client.schemas.transport import Transport
+
+if TYPE_CHECKING:
+    from schemas import Schema
+
+T = TypeVar("T")
+
+AVRO: Final = "AVRO"
+JSON: Final = "JSON"
+PROTOBUF: Final = "PROTOBUF"
+LATEST: Final = "latest"
+TIMEOUT_S: Final = 30.0
+CACHED_CHARACTERS: Final = 1 << 20
+"""The cache holds schemas with so much text in all. A parsed schema takes many times the room of its text."""
+LEAST_WEIGHT: Final = 1000
+REFERENCES_MAX: Final = 1000
+"""A schema may refer to so many others, directly or not."""
+DEPTH_MAX: Final = 100
+
+
+class Reference(msgspec.Struct, frozen=True):
+    name: str
+    subject: str
+    version: int
+
+
+class Definition(msgspec.Struct, frozen=True, rename="camel"):
+    """A schema as a registry takes it and gives it."""
+
+    schema: str
+    schema_type: str = AVRO
+    references: tuple[Reference, ...] | None = None
+
+
+class Version(Definition, frozen=True, kw_only=True):
+    """A schema under a subject."""
+
+    subject: str
+    version: int
+    id: int
+
+
+class Verdict(NamedTuple):
+    is_compatible: bool
+    messages: list[str]
+
+
+class _Verdict(msgspec.Struct):
+    is_compatible: bool
+    messages: list[str] | None = None
+
+
+class _Id(msgspec.Struct):
+    id: int
+
+
+class _Place(msgspec.Struct):
+    subject: str
+    version: int
+
+
+class _Config(msgspec.Struct, rename="camel"):
+    compatibility_level: str | None = None
+
+
+class Registry:
+    def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
+        """`url` may be several addresses between commas. Raises ClientError for a bad one."""
+        self._transport = Transport(url, access, timeout_s)
+        self._schemas: Cache[int, Schema] = Cache(CACHED_CHARACTERS)
+
+    def __enter__(self) -> Registry:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._transport.close()
+
+    @property
+    def url(self) -> str:
+        """The address, without a password."""
+        return self._transport.url
+
+    def definition(self, schema_id: int) -> Definition:
+        return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}")
+
+    def schema(self, schema_id: int) -> Schema:
+        """Returns the parsed schema of an id. Raises UnusableSchema, too."""
+        schema = self._schemas.get(schema_id)
+        if schema is None:
+            resolving = _Resolving(self)
+            schema = resolving.parsed(self.definition(schema_id))
+            self._schemas.put(schema_id, schema, max(resolving.characters, LEAST_WEIGHT))
+        return schema
+
+    def cached(self, schema_id: int) -> Schema | None:
+        """Returns the parsed schema of an id if that takes no request."""
+        return self._schemas.get(schema_id)
+
+    def parsed(self, definition: Definition) -> Schema:
+        """Parses a schema, and fetches its references for that. Raises UnusableSchema, too."""
+        return _Resolving(self).parsed(definition)
+
+    def places(self, schema_id: int) -> list[tuple[str, int]]:
+        """Returns the subjects and versions that have an id."""
+        places = self._ask(list[_Place], "GET", f"/schemas/ids/{schema_id}/versions")
+        return sorted((each.subject, each.version) for each in places)
+
+    def subjects(self, *, deleted: bool = False) -> list[str]:
+        """With `deleted`, soft-deleted subjects are included."""
+        return sorted(self._ask(list[str], "GET", "/subjects", deleted=deleted))
+
+    def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
+        return sorted(self._ask(list[int], "GET", f"{_of(subject)}/versions", deleted=deleted))
+
+    def version(self, subject: str, version: int | str = LATEST, *, deleted: bool = False) -> Version:
+        return self._ask(Version, "GET", f"{_of(subject)}/versions/{_part(version)}", deleted=deleted)
+
+    def referrers(self, subject: str, version: int | str) -> list[int]:
+        """Returns the ids of the schemas that refer to a version."""
+        return self._ask(list[int], "GET", f"{_of(subject)}/versions/{_part(version)}/referencedby")
+
+    def register(self, subject: str, definition: Definition, *, normalize: bool = False) -> int:
+        """Returns the id. A schema that the subject already has keeps its id and version."""
+        return self._ask(_Id, "POST", f"{_of(subject)}/versions", _body(definition), normalize=normalize).id
+
+    def look_up(self, subject: str, definition: Definition, *, normalize: bool = False) -> Version | None:
+        """Returns the version of the subject that has this schema, if there is one."""
+        try:
+            return self._ask(Version, "POST", _of(subject), _body(definition), normalize=normalize)
+        except RegistryRefused as error:
+            if error.status == 404:
+                return None
+            raise
+
+    def check(self, subject: str, definition: Definition, version: int | str | None = None) -> Verdict:
+        """Checks a schema against one version, or else against all that the subject's level names."""
+        path = f"/compatibility{_of(subject)}/versions{'' if version is None else f'/{_part(version)}'}"
+        verdict = self._ask(_Verdict, "POST", path, _body(definition), verbose=True)
+        return Verdict(verdict.is_compatible, verdict.messages or [])
+
+    def delete_subject(self, subject: str, *, permanent: bool = False) -> list[int]:
+        """Returns the deleted versions. A permanent deletion must follow a soft one."""
+        return self._ask(list[int], "DELETE", _of(subject), permanent=permanent)
+
+    def delete_version(self, subject: str, version: int | str, *, permanent: bool = False) -> int:
+        return self._ask(int, "DELETE", f"{_of(subject)}/versions/{_part(version)}", permanent=permanent)
+
+    def level(self, subject: str | None = None) -> str | None:
+        """Returns the compatibility level of the registry, or the subject's own; None if the subject has none."""
+        try:
+            return self._ask(_Config, "GET", _config(subject)).compatibility_level
+        except RegistryRefused as error:
+            if error.status == 404 and subject is not None:
+                return None
+            raise
+
+    def set_level(self, level: str, subject: str | None = None) -> None:
+        self._transport.ask("PUT", _config(subject), {"compatibility": level})
+
+    def unset_level(self, subject: str | None = None) -> None:
+        self._transport.ask("DELETE", _config(subject))
+
+    def _ask(self, answer: type[T], method: str, path: str, body: object = None, **flags: bool) -> T:
+        query = urlencode({name: "true" for name, is_set in flags.items() if is_set})
+        found = self._transport.ask(method, f"{path}?{query}" if query else path, body)
+        try:
+            return msgspec.convert(found, answer)
+        except msgspec.ValidationError as error:
+            raise RegistryDown(f"{self.url} does not answer as a Schema Registry does: {error}") from None
+
+
+class _Resolving:
+    """Parses one schema with all its references, and fetches each of them once."""
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry = registry
+        self._parsed: dict[tuple[str, int], Schema | None] = {}
+        """None marks a version whose own references are being fetched."""
+        self.characters = 0
+
+    def parsed(self, definition: Definition, depth: int = 0) -> Schema:
+        from schemas import InvalidSchema, parse
+
+        self.characters += len(definition.schema)
+        references = self._references(definition.references or (), depth + 1)
+        try:
+            return parse(definition.schema_type, definition.schema, references, stored=True)
+        except InvalidSchema as error:
+            raise UnusableSchema(str(error)) from None
+
+    def _references(self, references: Sequence[Reference], depth: int) -> Mapping[str, Schema]:
+        return {each.name: self._referred(each.subject, each.version, depth) for each in references}
+
+    def _referred(self, subject: str, version: int, depth: int) -> Schema:
+        if (subject, version) not in self._parsed:
+            if depth > DEPTH_MAX or len(self._parsed) >= REFERENCES_MAX:
+                raise UnusableSchema(f"The schema has more than {REFERENCES_MAX} references, or {DEPTH_MAX} in a chain")
+            self._parsed[subject, version] = None
+            definition = self._registry.version(subject, version, deleted=version > 0)
+            self._parsed[subject, version] = self.parsed(definition, depth)
+        schema = self._parsed[subject, version]
+        if schema is None:
+            raise UnusableSchema(f"The references of version {version} of {subject} lead back to it")
+        return schema
+
+
+def _part(name: str | int) -> str:
+    return quote(str(name), safe="", errors="surrogateescape")
+
+
+def _of(subject: str) -> str:
+    return f"/subjects/{_part(subject)}"
+
+
+def _config(subject: str | None) -> str:
+    return "/config" if subject is None else f"/config/{_part(subject)}"
+
+
+def _body(definition: Definition) -> dict[str, Any]:
+    body: dict[str, Any] = {"schema": definition.schema, "schemaType": definition.schema_type}
+    if definition.references:
+        body["references"] = msgspec.to_builtins(definition.references)
+    return body

@@ -1,0 +1,120 @@
+"""Keys and values in Confluent's wire format, to JSON and back. Several threads may share a `Serde`.
+
+`decode` is for readers that do not know whether a record has a schema. It never fails, and it asks rarely:
+
+    a registry that is down or refuses    is left alone for PAUSE_S
+    an id that it does not know           is not asked for again for PAUSE_S
+    a source with many unknown ids        is asked about once a second; numbers and hashes look like that
+
+`read` is for readers that were told to expect a schema. It raises the cause.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Hashable
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from client.errors import ClientError
+from client.schemas.cache import Cache
+from client.schemas.errors import Misfit, RegistryRefused, UnusableSchema
+from client.schemas.wire import HEAD_BYTES, framed, schema_id_in
+
+if TYPE_CHECKING:
+    from client.schemas.registry import Registry
+    from schemas import Schema
+
+PAUSE_S: Final = 30.0
+MISSES_FREE: Final = 20
+"""A source may name so many unknown ids at once. It regains one each MISS_S."""
+MISS_S: Final = 1.0
+REMEMBERED_MAX: Final = 1000
+
+
+class Decoded(NamedTuple):
+    value: Any
+    """As `json.loads` would return it."""
+    schema_id: int
+    schema_type: str
+
+
+class Serde:
+    def __init__(
+        self,
+        registry: Registry,
+        warn: Callable[[str], None] = lambda text: None,
+        clock: Callable[[], float] = time.monotonic,
+        *,
+        avro_json: bool = False,
+    ) -> None:
+        """`decode` calls `warn` with the cause if the registry cannot be used.
+
+        With `avro_json`, values of Avro are in Avro's JSON encoding, in which a union names its branch."""
+        self._avro_json = avro_json
+        self.registry = registry
+        self._warn = warn
+        self._clock = clock
+        self._down_until = -math.inf
+        self._unknown_until: Cache[int, float] = Cache(REMEMBERED_MAX)
+        self._misses_paid: Cache[Hashable, float] = Cache(REMEMBERED_MAX)
+        """For each source, the time at which it will have regained all its free misses."""
+
+    def decode(self, data: bytes | None, source: Hashable = None) -> Decoded | None:
+        """Returns None if the data has no schema that can be had, or does not fit it.
+
+        `source` names data of one kind, such as the keys of a topic. So odd keys do not keep values from being read."""
+        schema_id = schema_id_in(data)
+        schema = None if schema_id is None else self._schema(schema_id, source)
+        if data is None or schema_id is None or schema is None:
+            return None
+        try:
+            return self._decoded(data, schema_id, schema)
+        except Misfit:
+            return None
+
+    def read(self, data: bytes) -> Decoded:
+        """Raises Misfit, or the errors of the registry."""
+        schema_id = schema_id_in(data)
+        if schema_id is None:
+            raise Misfit("it does not begin with a zero byte and a schema's id")
+        return self._decoded(data, schema_id, self.registry.schema(schema_id))
+
+    def encode(self, value: Any, schema_id: int, message: str | None = None) -> bytes:
+        """`message` names one of Protobuf's; else it is the first. Raises Misfit, or the errors of the registry."""
+        from schemas import InvalidValue
+
+        try:
+            return framed(schema_id, self.registry.schema(schema_id).encode(value, message, avro_json=self._avro_json))
+        except InvalidValue as error:
+            raise Misfit(str(error)) from None
+
+    def _decoded(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
+        from schemas import InvalidValue
+
+        try:
+            return Decoded(schema.decode(data[HEAD_BYTES:], avro_json=self._avro_json), schema_id, schema.schema_type)
+        except InvalidValue as error:
+            raise Misfit(f"it does not fit schema {schema_id}: {error}") from None
+
+    def _schema(self, schema_id: int, source: Hashable) -> Schema | None:
+        schema = self.registry.cached(schema_id)
+        if schema is not None:
+            return schema
+        now = self._clock()
+        paid = max(self._misses_paid.get(source) or now, now)
+        until = max(self._down_until, self._unknown_until.get(schema_id) or now, paid - (MISSES_FREE - 1) * MISS_S)
+        if now < until:
+            return None
+        try:
+            return self.registry.schema(schema_id)
+        except ClientError as error:
+            is_unknown = isinstance(error, RegistryRefused) and error.status == 404
+            if is_unknown or isinstance(error, UnusableSchema):
+                self._unknown_until.put(schema_id, now + PAUSE_S)
+                self._misses_paid.put(source, paid + MISS_S)
+            else:
+                self._down_until = self._clock() + PAUSE_S
+            if not is_unknown:
+                self._warn(f"Schema {schema_id}: {error}")
+            return None
