@@ -43,9 +43,9 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
     """Returns the service that listens at `bound`. Raises ClientError if its properties cannot be used."""
     module = import_module(f"gateway.{api.name}.serving")
     client = api.client_properties(properties)
-    has_logins = _has_logins(api, properties)
+    with_logins = has_logins(api, properties)
     # A REST proxy whose visitors log in does nothing by itself.
-    needs_login = api is REGISTRY or not has_logins or any(key in client for key in _LOGINS)
+    needs_login = api is REGISTRY or not with_logins or any(key in client for key in _LOGINS)
     ip = ip_address(bound[0])
     host = properties.get("host.name", "").strip()
     if host in ("", "0.0.0.0", "::"):
@@ -55,13 +55,13 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
         settings_of(client) if needs_login else settings_without_login(client),
         properties.get("advertised.listeners", "").partition(",")[0].strip() or f"{scheme}://{Address(host, bound[1])}",
         properties,
-        has_logins,
+        with_logins,
     )
     service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(surroundings)
     unknown = [key for key in properties if key not in module.KEYS and not _is_heeded(api, key)]
     if unknown:
         log.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
-    if not has_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
+    if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
         log.warning("anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION)
     # Only this machine reaches a loopback address, so any other name is a stranger's that points here.
     names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
@@ -73,7 +73,7 @@ def _is_heeded(api: Api, key: str) -> bool:
     return bool(is_of_client or _OWN_KEYS.fullmatch(key))
 
 
-def _has_logins(api: Api, properties: Mapping[str, str]) -> bool:
+def has_logins(api: Api, properties: Mapping[str, str]) -> bool:
     """Tells whether visitors log in. They do wherever the cluster has users, unless the properties say otherwise."""
     has_users = api.protocol(properties) in OVER_SASL
     method = properties.get(AUTHENTICATION, "").strip().upper() or ("BASIC" if has_users else "NONE")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fnmatch
 import json
 import re
+import runpy
 import socket
 import subprocess
 import sys
@@ -195,10 +196,10 @@ def test_a_container_of_which_nothing_is_said_is_found_on_localhost() -> None:
 
 
 @contextmanager
-def answering(status: int) -> Iterator[int]:
+def answering(status: int, path: str = "/readyz") -> Iterator[int]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            self.send_response(status if self.path == "/readyz" else 404)
+            self.send_response(status if self.path == path else 404)
             self.end_headers()
 
         def log_message(self, *_: object) -> None:
@@ -227,6 +228,17 @@ def test_the_health_check_says_what_readyz_says() -> None:
     assert health(port) == 1  # nobody listens any more
     with answering(503) as port:
         assert health(port) == 1
+
+
+@pytest.mark.parametrize(("status", "is_ready"), [(200, True), (401, True), (503, False)])
+def test_the_health_check_of_a_registry_asks_the_registry(status: int, is_ready: bool) -> None:
+    why_no_service = runpy.run_path(str(ROOT / "docker/ready.py"))["why_no_service"]
+    words = ["python", "/bin/barnabas", "registry"]
+    with answering(status, "/subjects?limit=1") as port:
+        assert (why_no_service([*words, "--port", str(port)], {}) is None) == is_ready
+        environ = {"SCHEMA_REGISTRY_LISTENERS": f"http://0.0.0.0:{port}, https://:1"}
+        assert (why_no_service(words, environ) is None) == is_ready
+    assert f"port {port}" in why_no_service(words, environ)
 
 
 def test_without_metrics_the_health_check_asks_as_a_client_does() -> None:

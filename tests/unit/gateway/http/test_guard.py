@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from starlette.responses import PlainTextResponse
 
-from gateway.http.guard import BODY_BYTES_MAX, Guard, refusal_of
+from gateway.http.guard import BODY_BYTES_MAX, ApiGuard, Guard, refusal_of
 from tests.support.asgi import ask
 
 HERE = {"host": "127.0.0.1:8080"}
@@ -78,3 +78,26 @@ def test_large_requests_are_refused_before_they_are_read() -> None:
     assert ask(guard, "/", "POST", {**OWN_FORM, "content-length": str(BODY_BYTES_MAX + 1)}).status == 413
     assert ask(guard, "/", "POST", {**OWN_FORM, "transfer-encoding": "chunked"}).status == 413
     assert ask(guard, "/", "POST", {**OWN_FORM, "content-length": "5"}).text == "hello"
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [
+        ({}, 200),
+        ({"host": "registry:8081", "sec-fetch-site": "none"}, 200),
+        ({"host": "evil.example:8081"}, 421),
+        ({"origin": "http://evil.example"}, 403),
+        ({"origin": "null"}, 403),
+        ({"origin": "http://127.0.0.1:8080"}, 403),
+        ({"sec-fetch-site": "cross-site"}, 403),
+        ({"origin": "https://ui.example", "sec-fetch-site": "cross-site"}, 200),
+    ],
+)
+def test_an_api_serves_programs_and_the_sites_that_are_named(headers: dict[str, str], status: int) -> None:
+    answer = ask(ApiGuard(PlainTextResponse(""), {"registry"}, "https://ui.example/"), "/subjects", "POST", headers)
+    assert answer.status == status
+    assert answer.headers.get("access-control-allow-origin") == (headers.get("origin") if status == 200 else None)
+
+
+def test_an_api_for_other_machines_has_any_name() -> None:
+    assert ask(ApiGuard(PlainTextResponse(""), None), "/", headers={"host": "schemas.example.org"}).status == 200
