@@ -12,13 +12,14 @@ from importlib import import_module
 from types import MappingProxyType
 
 from schemas.errors import InvalidSchema, InvalidValue, MissingReference, shown
-from schemas.limits import MAX_SCHEMA_CHARACTERS, refusing
+from schemas.limits import check_size, refusing
 from schemas.schema import Incompatibility, Schema
 
 __all__ = ["SCHEMA_TYPES", "Incompatibility", "InvalidSchema", "InvalidValue", "MissingReference", "Schema", "parse"]
 
 _CLASSES = {
     "AVRO": ("schemas.avro.schema", "AvroSchema"),
+    "JSON": ("schemas.json_schema.schema", "JsonSchema"),
 }
 SCHEMA_TYPES = tuple(_CLASSES)
 
@@ -34,12 +35,12 @@ def parse(
     """
     if schema_type not in _CLASSES:
         raise InvalidSchema(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
-    if len(text) > MAX_SCHEMA_CHARACTERS:
-        raise InvalidSchema(f"The schema has {len(text):,} characters, and the limit is {MAX_SCHEMA_CHARACTERS:,}.")
     for name, reference in references.items():
         if reference.schema_type != schema_type:
             raise InvalidSchema(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
     module, name = _CLASSES[schema_type]
     with refusing(InvalidSchema):
+        check_size(len(text), "schema")
         schema: Schema = getattr(import_module(module), name)(text.removeprefix("\ufeff"), references, stored)
+        check_size(len(schema.text), "print of the schema")
     return schema

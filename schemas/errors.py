@@ -26,6 +26,29 @@ class InvalidValue(ValueError):
     """A value or its bytes do not fit the schema, or are beyond a limit."""
 
 
+class Misfit(Exception):
+    """A part of a value does not fit its schema. It becomes an InvalidValue, unless another branch of a union fits.
+
+    It gathers its path on the way up and is put into words last, so values that fit pay for neither.
+    """
+
+    def __init__(self, cause: str, *value: object) -> None:
+        self._cause = cause
+        self._value = value
+        self.steps: list[str | int] = []
+
+    def at(self, step: str | int) -> Misfit:
+        self.steps.append(step)
+        return self
+
+    def __str__(self) -> str:
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in reversed(self.steps))
+        subject = f"The field {shown(path.removeprefix('.'))}" if path else "The value"
+        if not self._value:
+            return f"{subject} {self._cause}."
+        return f"{subject} {'has' if path else 'is'} {shown(self._value[0])}, which {self._cause}."
+
+
 def shown(value: object) -> str:
     """A part of the user's input for a sentence: short, quoted, and without control characters."""
     if value is None or isinstance(value, bool):

@@ -47,6 +47,12 @@ def java_double(value: float | str) -> Number:
     return Number(f"{mantissa if '.' in mantissa else mantissa + '.0'}E{int(exponent)}")
 
 
+def java_decimal(digits: str) -> Number:
+    """The number as Java's `BigDecimal.toString` writes it: with all its digits, and without a negative zero."""
+    number = Decimal(digits)
+    return Number(str(number if number else number.copy_abs()))
+
+
 def name_of_non_finite(value: float) -> str:
     return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
 
@@ -78,13 +84,13 @@ def check_nesting(text: str, subject: str, max_containers: int) -> None:
         raise OverLimit(f"The {subject} has more than the limit of {max_containers:,} objects and arrays.")
 
 
-def load(text: str, fraction: Callable[[str], Number]) -> Any:
+def load(text: str, fraction: Callable[[str], Number], non_finite: bool = False) -> Any:
     """Reads the JSON of a schema. `fraction` says how the language keeps numbers that are not integers."""
     if not text.strip():
         raise InvalidSchema("The schema is empty.")
     check_nesting(text, "schema", MAX_CONTAINERS)
     try:
-        return json.loads(text, parse_float=fraction, parse_constant=_refuse_constant)
+        return json.loads(text, parse_float=fraction, parse_constant=Number if non_finite else _refuse_constant)
     except json.JSONDecodeError as error:
         cause = error.msg.removesuffix(" at").removesuffix(" starting")
         raise InvalidSchema(

@@ -6,6 +6,8 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import Any, TypeAlias, TypeVar
 
+from schemas.errors import Misfit, shown
+
 # A schema is one record of `_schemas`, and Kafka's default for a record is half of this.
 MAX_SCHEMA_CHARACTERS = 2 * 1024 * 1024
 # Levels of JSON, or of braces in Protobuf. A walk may take four frames a level within Python's 1,000.
@@ -14,11 +16,17 @@ MAX_DEPTH = 200
 MAX_CONTAINERS = 50_000
 # Named types of Avro, messages and enums of Protobuf, targets of `$ref`.
 MAX_DEFINITIONS = 5_000
+# With its namespace or package. Each use of a name may repeat all of it.
+MAX_NAME_CHARACTERS = 500
 # With the references of references.
 MAX_REFERENCES = 1_000
 MAX_COMPARISON_STEPS = 300_000
 MAX_INCOMPATIBILITIES = 100
 MAX_VALUE_PARTS = 1_000_000
+# An object or an array takes more memory than a number, and it may take no bytes at all.
+CONTAINER_PARTS = 4
+# A long name is one byte or none in the data, but it is repeated in the JSON.
+CHARACTERS_A_PART = 32
 
 T = TypeVar("T")
 # A recursive function as a generator: it yields each call of its own kind and is sent the result. `finish` runs it.
@@ -57,6 +65,17 @@ def check_depth(depth: int, subject: str) -> None:
         raise OverLimit(f"The {subject} is nested deeper than the limit of {MAX_DEPTH} levels.")
 
 
+def check_size(characters: int, subject: str) -> None:
+    if characters > MAX_SCHEMA_CHARACTERS:
+        raise OverLimit(f"The {subject} is longer than the limit of {MAX_SCHEMA_CHARACTERS:,} characters.")
+
+
+def checked_name(name: str) -> str:
+    if len(name) > MAX_NAME_CHARACTERS:
+        raise OverLimit(f"The name {shown(name)} is longer than the limit of {MAX_NAME_CHARACTERS} characters.")
+    return name
+
+
 def check_definitions(count: int) -> None:
     if count > MAX_DEFINITIONS:
         raise OverLimit(f"The schema has more than the limit of {MAX_DEFINITIONS:,} definitions.")
@@ -66,7 +85,7 @@ def check_definitions(count: int) -> None:
 def refusing(error: type[Exception]) -> Iterator[None]:
     try:
         yield
-    except OverLimit as over:
+    except (OverLimit, Misfit) as over:
         raise error(str(over)) from None
     except RecursionError:
         # Libraries take more frames a level than this room does, and the caller may have used many already.

@@ -9,7 +9,7 @@ from typing import Any
 from schemas.avro.types import INTEGER_RANGES, NO_DEFAULT, PRIMITIVES, Field, Type
 from schemas.errors import InvalidSchema, MissingReference, shown
 from schemas.json_text import java_double
-from schemas.limits import Budget, check_definitions, check_depth
+from schemas.limits import Budget, check_definitions, check_depth, checked_name
 
 _RESERVED = frozenset({"doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"})
 _RESERVED_OF_ENUM = _RESERVED | {"default"}
@@ -26,6 +26,7 @@ class Parser:
         self._referenced = referenced
         self._stored = stored
         self.defined: dict[str, Type] = {}
+        self._names = 0
         self.imports: dict[str, None] = {}
         # Names that are used before their definition, each with the place of its first use.
         self._awaited: dict[str, tuple[Type, _Where]] = {}
@@ -101,11 +102,13 @@ class Parser:
             raise InvalidSchema(f"{where} defines a type with the name of the primitive {name}.")
         named = self._awaited.pop(name)[0] if name in self._awaited else Type("", name=name)
         first = self._referenced.get(name) or self.defined.setdefault(name, named)
-        check_definitions(len(self.defined))
         named.kind, named.is_error = ("record", True) if kind == "error" else (kind, False)
         where = _Where(named)
         named.doc = _doc(node)
-        named.aliases = tuple(dict.fromkeys(_full_name(each, named.namespace) for each in _aliases(node, where)))
+        aliases = _aliases(node, where)
+        self._names += 1 + len(aliases)
+        check_definitions(self._names)
+        named.aliases = tuple(dict.fromkeys(_full_name(each, named.namespace) for each in aliases))
         named.properties = _properties(node, _RESERVED_OF_ENUM if kind == "enum" else _RESERVED)
         if kind == "enum":
             self._add_symbols(named, node, where)
@@ -223,7 +226,7 @@ def _shape(type_: Type, top: bool = False) -> object:
 
 
 def _full_name(name: str, namespace: str) -> str:
-    return f"{namespace}.{name}" if namespace and "." not in name else name.removeprefix(".")
+    return checked_name(f"{namespace}.{name}" if namespace and "." not in name else name.removeprefix("."))
 
 
 def _required(node: dict[str, Any], key: str, kind: type, where: _Where) -> Any:

@@ -1,0 +1,62 @@
+"""The changes that make two JSON Schemas incompatible: Confluent's error types, their paths, and their sentences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from schemas.errors import shown
+from schemas.schema import Incompatibility, Sides
+
+
+class Step(NamedTuple):
+    """A step of a path. `name` is the property or the item that it leads to, if it leads to one."""
+
+    keyword: str
+    name: str | int | None = None
+
+
+class Fault(NamedTuple):
+    """A fault with a path from the pair of subschemas that has it; pairs are compared once and met in many places."""
+
+    error_type: str
+    # The predicate of the sentence, with {reader} and {writer}, and with {0} and {1} for the details.
+    predicate: str
+    details: tuple[str, ...] = ()
+    path: tuple[Step, Fault] | None = None
+    # A fault further inside, which says more than this one.
+    cause: Fault | None = None
+
+    def under(self, step: Step) -> Fault:
+        return self._replace(path=(step, self))
+
+    def steps(self) -> Iterator[Step]:
+        path = self.path
+        while path:
+            yield path[0]
+            path = path[1].path
+
+
+def worded(fault: Fault, sides: Sides) -> Incompatibility:
+    steps = list(fault.steps())
+    pointer = "/".join(step.keyword if step.name is None else f"{step.keyword}/{step.name}"[:200] for step in steps)
+    innermost = fault
+    while innermost.cause:
+        innermost = innermost.cause
+        steps += innermost.steps()
+    names = "".join(_spoken(step) for step in steps[-50:]).removeprefix(".")
+    subject = f"The property {shown(names)}" if names else "The value"
+    reader, writer = (f"the {side} schema" for side in sides)
+    sentence = f"{subject} {innermost.predicate.format(*innermost.details, reader=reader, writer=writer)}."
+    description = f"{sentence[:-1]} (path '#/{pointer[:2000]}')"
+    return Incompatibility(
+        fault.error_type, f'{{errorType:"{fault.error_type}", description:"{description}"}}', sentence
+    )
+
+
+def _spoken(step: Step) -> str:
+    if step.keyword in ("properties", "required"):
+        return f".{step.name}"
+    if step.keyword == "items":
+        return f"[{'' if step.name is None else step.name}]"
+    return ""

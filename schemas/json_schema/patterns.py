@@ -1,0 +1,92 @@
+"""Regular expressions of strangers: their size is bounded before they are compiled, and their time while they match."""
+
+from __future__ import annotations
+
+import re
+import time
+from typing import Any
+
+from schemas.errors import shown
+from schemas.limits import Budget, OverLimit
+
+# For all patterns of a schema. `regex` writes out `x{1000}`, so a repeated part counts as often as it is repeated.
+MAX_PATTERN_PARTS = 100_000
+# For all matches of one validation or comparison.
+MAX_MATCH_SECONDS = 1.0
+
+_TOKEN = re.compile(
+    r"""(?P<set>\[\^?+\]?+(?:\[:\^?\w++:\]|\\.|[^\]\\])*+\]?)
+      | (?P<open>\((?!\?) | \(\?(?:[:=!>]|<[=!]|P?<\w+>|P=|[imsu-]++(?::|(?=\)))))
+      | (?P<foreign>\(\?.?)
+      | (?P<close>\))
+      | \{(?P<least>\d{1,20}+)(?:,\d*+)?\}
+      | \\[pPNx]\{[\w =^-]*+\} | \\. | .""",
+    re.VERBOSE | re.DOTALL,
+)
+# In JavaScript and Java, these classes are ASCII.
+_CLASSES = {r"\d": "[0-9]", r"\D": "[^0-9]", r"\w": "[A-Za-z0-9_]", r"\W": "[^A-Za-z0-9_]"}
+_IN_SETS = {r"\d": "0-9", r"\w": "A-Za-z0-9_"}
+
+
+def pattern_budget() -> Budget:
+    return Budget(MAX_PATTERN_PARTS, f"The patterns have more than the limit of {MAX_PATTERN_PARTS:,} parts.")
+
+
+class Pattern:
+    def __init__(self, text: str, budget: Budget) -> None:
+        """Raises ValueError with the cause."""
+        import regex
+
+        self.text = text
+        budget.spend(len(text))
+        try:
+            self.compiled: Any = regex.compile(_translated(text, budget), cache_pattern=False)
+        except (regex.error, OverflowError, KeyError) as error:
+            raise ValueError(getattr(error, "msg", "it cannot be compiled")) from None
+
+
+def _translated(text: str, budget: Budget) -> str:
+    """Also charges the budget for repetitions."""
+    pieces = []
+    groups = [0]
+    last = 0
+    for token in _TOKEN.finditer(text):
+        piece = token[0]
+        if token.lastgroup == "foreign":
+            raise ValueError(f"JSON Schema has no groups that begin with {shown(piece)}")
+        if token.lastgroup == "open":
+            groups.append(1)
+        elif token.lastgroup == "close" and len(groups) > 1:
+            last = groups.pop()
+            groups[-1] += last
+        elif token.lastgroup == "least" or piece == "+":
+            # The repetitions that must be there, and one more for all others.
+            more = last * int(token["least"] or 1)
+            budget.spend(more)
+            groups[-1] += more
+            last += more
+        else:
+            last = 1
+            groups[-1] += 1
+        if token.lastgroup == "set":
+            piece = re.sub(r"\\.", lambda escape: _IN_SETS.get(escape[0], escape[0]), piece)
+        pieces.append(_CLASSES.get(piece, piece))
+    return "".join(pieces)
+
+
+class Matcher:
+    """Shares the processor time among the matches of one task."""
+
+    def __init__(self) -> None:
+        self._seconds_left = MAX_MATCH_SECONDS
+
+    def finds(self, pattern: Pattern, text: str) -> bool:
+        start = time.thread_time()
+        try:
+            if self._seconds_left > 0:
+                return pattern.compiled.search(text, timeout=self._seconds_left, concurrent=True) is not None
+        except (TimeoutError, MemoryError):
+            pass
+        finally:
+            self._seconds_left -= time.thread_time() - start
+        raise OverLimit(f"The pattern {shown(pattern.text)} takes more than the limit of {MAX_MATCH_SECONDS:g} second.")
