@@ -20,6 +20,7 @@ __all__ = ["SCHEMA_TYPES", "Incompatibility", "InvalidSchema", "InvalidValue", "
 _CLASSES = {
     "AVRO": ("schemas.avro.schema", "AvroSchema"),
     "JSON": ("schemas.json_schema.schema", "JsonSchema"),
+    "PROTOBUF": ("schemas.protobuf.schema", "ProtobufSchema"),
 }
 SCHEMA_TYPES = tuple(_CLASSES)
 

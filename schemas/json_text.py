@@ -18,7 +18,7 @@ from schemas.limits import MAX_CONTAINERS, MAX_DEPTH, OverLimit, check_depth
 
 # It also matches a string without an end, so that no text is scanned twice.
 _STRING = r'"(?:[^"\\]++|\\.)*+"?'
-_ALL_BUT_BRACKETS = re.compile(rf'(?:{_STRING}|[^\[\]{{}}"]++)++', re.DOTALL)
+_ALL_BUT_BRACKETS = re.compile(rf'{_STRING}|[^\[\]{{}}"]++', re.DOTALL)
 _STRING_OR_COMMENT = re.compile(rf"({_STRING})|//[^\n]*+|/\*.*?(?:\*/|\Z)", re.DOTALL)
 _ESCAPE = re.compile(r"\\\\|\\u(00[0-9a-f]{2})")
 _STEPS = {"{": 1, "[": 1, "}": -1, "]": -1}

@@ -90,7 +90,8 @@ class Schema(ABC):
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
         """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValue.
 
-        `avro_json` asks for Avro's JSON encoding: unions name their branch, and logical types are not interpreted.
+        `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
+        branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
         """
         with refusing(InvalidValue):
             return self._decode(bytes(data), avro_json)

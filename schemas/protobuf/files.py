@@ -1,0 +1,41 @@
+"""The descriptors of a schema and of the files that it needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from schemas.limits import Walk, finish
+from schemas.protobuf.names import Unit
+from schemas.protobuf.to_descriptor import to_descriptor
+from schemas.protobuf.well_known import known
+
+# The name that Confluent's registry gives to the file of a schema.
+_OWN_NAME = "default"
+
+
+def serialized(unit: Unit, references: Mapping[str, Unit]) -> bytes:
+    """Clients load each dependency that the descriptor names, so it names none that has no reference."""
+    return bytes(to_descriptor(unit, _OWN_NAME, list(_needed(unit, references))).SerializeToString())
+
+
+def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
+    """Each file comes after its dependencies, and the schema's own is the last."""
+    ordered: list[tuple[Unit, str, list[str]]] = []
+    seen = {_OWN_NAME}
+
+    def visit(name: str, file: Unit) -> Walk[None]:
+        needed = _needed(file, references)
+        for path, other in needed.items():
+            if path not in seen:
+                seen.add(path)
+                yield visit(path, other)
+        ordered.append((file, name, list(needed)))
+
+    finish(visit(_OWN_NAME, unit))
+    return (to_descriptor(*each) for each in ordered)
+
+
+def _needed(unit: Unit, references: Mapping[str, Unit]) -> dict[str, Unit]:
+    found = {path: references.get(path) or known(path.replace("/", ".")).get(path) for path in unit.needed()}
+    return {path: other for path, other in found.items() if other and other is not unit}

@@ -1,0 +1,91 @@
+"""A Protobuf schema with its references."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Mapping
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Self
+
+from schemas.errors import InvalidSchema
+from schemas.protobuf import compatibility, well_known
+from schemas.protobuf.elements import File, inside
+from schemas.protobuf.names import Unit, Visible
+from schemas.protobuf.parser import parse
+from schemas.protobuf.printer import printed
+from schemas.schema import Incompatibility, Schema, Sides
+
+if TYPE_CHECKING:
+    from schemas.protobuf.values import Codec
+
+# No .proto file looks like this: each statement has a semicolon or braces.
+_BASE64 = re.compile(r"[A-Za-z0-9+/\r\n]++={0,2}")
+
+
+class ProtobufSchema(Schema):
+    schema_type = "PROTOBUF"
+    _unit: Unit
+
+    def __init__(self, text: str, references: Mapping[str, Schema], stored: bool) -> None:
+        super().__init__(references)
+        self._others = {name: other._unit for name, other in self.all_references().items()}
+        self._unit = Unit(_file_of(text), stored)
+        self._unit.link(Visible(self._unit, self._others, well_known.known))
+        self.text = printed(self._unit)
+        self.imports = tuple(each for each in self._unit.imports() if not well_known.is_known(each))
+        file = self._with_messages().file
+        names = [each.name for each in file.messages or file.enums]
+        self.name = inside(file.package, names[0]) if names else None
+
+    def _with_messages(self) -> Unit:
+        """A file that only passes on a public import stands for that file."""
+        file = self._unit.file
+        if file.messages or file.enums or len(file.public_imports) != 1:
+            return self._unit
+        return self._others.get(file.public_imports[0], self._unit)
+
+    def _normalized(self) -> str:
+        return printed(self._unit, "normalized")
+
+    def _formatted(self, format: str) -> str:
+        if format == "serialized":
+            from schemas.protobuf.files import serialized
+
+            return base64.b64encode(serialized(self._unit, self._others)).decode()
+        return printed(self._unit, "ignore_extensions") if format == "ignore_extensions" else self.text
+
+    def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]:
+        return compatibility.incompatibilities(self._unit, writer._unit, sides)
+
+    @cached_property
+    def _codec(self) -> Codec:
+        from schemas.protobuf.values import Codec
+
+        return Codec(self._unit, self._others, self._with_messages())
+
+    def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
+        return self._codec.encode(value, message)
+
+    def _decode(self, data: bytes, avro_json: bool) -> Any:
+        return self._codec.decode(data, json_names=avro_json)
+
+
+def _file_of(text: str) -> File:
+    if not text.strip():
+        raise InvalidSchema("The schema is empty.")
+    if not _BASE64.fullmatch(text.strip()):
+        try:
+            text.encode()
+        except UnicodeEncodeError:
+            raise InvalidSchema("The schema has half of a surrogate pair.") from None
+        return parse(text)
+    from schemas.protobuf.from_descriptor import from_descriptor
+
+    try:
+        data = base64.b64decode(text + "==")
+    except ValueError:
+        raise InvalidSchema("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
+    file = from_descriptor(data)
+    # The print is stored, so it must be a schema that means the same. A descriptor can have names such as `option`.
+    return parse(printed(Unit(file, stored=True)))

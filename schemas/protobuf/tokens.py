@@ -1,0 +1,103 @@
+"""The words, strings and signs of a .proto file, one at a time, with their lines."""
+
+from __future__ import annotations
+
+import re
+from typing import NoReturn
+
+from schemas.errors import InvalidSchema, shown
+from schemas.limits import Budget, checked_name
+
+MAX_TOKENS = 400_000
+
+# A word may have dashes, as in the parser of Confluent's registry. Before Python 3.11.5, a possessive group keeps the
+# characters of a last attempt that failed, unless its last alternative is `(?!)`.
+_TOKEN = re.compile(
+    r"""(?:\s++|//[^\n\r]*+|/\*.*?\*/|(?!))*+
+    (?: (?P<word>[\w.-]++(?:(?<=[\d.][eE])\+\d++)?)
+      | (?P<string>"(?:[^"\\]++|\\.)*+"|'(?:[^'\\]++|\\.)*+')
+      | (?P<sign>/\*|.)
+      | (?P<end>\Z) )""",
+    re.VERBOSE | re.DOTALL | re.ASCII,
+)
+_ESCAPE = re.compile(r"\\(?:[xX]([0-9a-fA-F]{1,2})|([0-7]{1,3})|(.))", re.DOTALL)
+_INTEGER = re.compile(r"-?(?:0[xX][0-9a-fA-F]{1,16}|\d{1,20})")
+ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
+
+
+class Tokens:
+    """`kind` and `text` are those of the next token."""
+
+    def __init__(self, text: str) -> None:
+        self._source = text
+        self._matches = _TOKEN.finditer(text)
+        self._budget = Budget(MAX_TOKENS, f"The schema has more than the limit of {MAX_TOKENS:,} words and signs.")
+        self._position = self._counted = 0
+        self._line = 1
+        self.kind = self.text = ""
+        self.take()
+
+    def take(self) -> str:
+        taken = self.text
+        if self.kind != "end":
+            self._budget.spend()
+            match = next(self._matches)
+            self.kind = match.lastgroup or "end"
+            self.text, self._position = match[self.kind], match.start(self.kind)
+            if self.kind == "sign" and self.text in ("/*", '"', "'"):
+                self.refuse(f"a {'comment' if self.text == '/*' else 'string'} has no end")
+        return taken
+
+    def line(self) -> int:
+        self._line += self._source.count("\n", self._counted, self._position)
+        self._counted = self._position
+        return self._line
+
+    def refuse(self, cause: str) -> NoReturn:
+        raise InvalidSchema(f"The schema is not valid in line {self.line()}: {cause}.")
+
+    def expected(self, what: str) -> NoReturn:
+        self.refuse(f"expected {what}, but found {'the end' if self.kind == 'end' else shown(self.text)}")
+
+    def skip(self, text: str) -> bool:
+        if self.text != text:
+            return False
+        self.take()
+        return True
+
+    def expect(self, text: str) -> None:
+        if not self.skip(text):
+            self.expected(f"'{text}'")
+
+    def word(self, what: str) -> str:
+        if self.kind != "word":
+            self.expected(what)
+        return checked_name(self.take())
+
+    def name(self, what: str) -> str:
+        """A full name may have blanks and line ends beside its dots."""
+        name = self.word(what)
+        while name.endswith(".") and self.kind == "word":
+            name = checked_name(name + self.take())
+        return name
+
+    def integer(self, what: str) -> int:
+        if not _INTEGER.fullmatch(self.text):
+            self.expected(what)
+        digits = self.take().lower()
+        return int(digits, 16 if "x" in digits else 10)
+
+    def string(self, what: str) -> str:
+        """Strings in a row are one."""
+        if self.kind != "string":
+            self.expected(what)
+        pieces = []
+        while self.kind == "string":
+            pieces.append(_ESCAPE.sub(_unescaped, self.take()[1:-1]))
+        return "".join(pieces)
+
+
+def _unescaped(escape: re.Match[str]) -> str:
+    if escape[3]:
+        return ESCAPES.get(escape[3], escape[3])
+    return chr(int(escape[1], 16) if escape[1] else int(escape[2], 8))
