@@ -6,7 +6,7 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from importlib import import_module
 from ipaddress import ip_address
 from typing import Final
@@ -58,7 +58,7 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
         with_logins,
     )
     service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(surroundings)
-    unknown = [key for key in properties if key not in module.KEYS and not _is_heeded(api, key)]
+    unknown = [key for key in properties if not _is_among(key, module.KEYS) and not _is_heeded(api, key)]
     if unknown:
         log.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
@@ -66,6 +66,11 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
     # Only this machine reaches a loopback address, so any other name is a stranger's that points here.
     names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
     return service._replace(app=ApiGuard(service.app, names, properties.get("access.control.allow.origin", "")))
+
+
+def _is_among(key: str, keys: Collection[str]) -> bool:
+    """One of `keys` that ends with a dot stands for all that begin with it."""
+    return any(key == each or (each.endswith(".") and key.startswith(each)) for each in keys)
 
 
 def _is_heeded(api: Api, key: str) -> bool:

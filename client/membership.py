@@ -1,0 +1,123 @@
+"""One static member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
+
+A static member takes the place of a predecessor with its instance id at once, even if that one was killed.
+Each method is one attempt, and raises ClientError. The caller decides when to try again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple, TypeVar
+
+from client.client import Client, Node
+from client.errors import ClientError, Refused, check
+from protocol.errors import ErrorCode
+from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
+from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
+from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
+
+R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
+
+
+class Application(NamedTuple):
+    """The fields with which a member joins."""
+
+    group: str
+    instance_id: str
+    protocol_type: str
+    protocol: str
+    metadata: bytes
+    session_timeout_ms: int
+    rebalance_timeout_ms: int
+
+
+class Membership:
+    def __init__(self, application: Application, client: Client, patient: Client) -> None:
+        """`patient` joins and syncs, so its requests must outlast a rebalance."""
+        self._application = application
+        self._client = client
+        self._patient = patient
+        self._coordinator: Node | None = None
+        self._generation = -1
+        self.member_id = ""
+        """It is empty while the coordinator does not know this member."""
+
+    def others(self) -> list[bytes]:
+        """Returns the metadata of the members with another instance id. It is empty during a rebalance."""
+        group = self._application.group
+        try:
+            request = DescribeGroupsRequest(groups=[group])
+            address = self._client.coordinator(group).address
+            (found,) = self._client.ask_at(address, request, DescribeGroupsResponse).groups
+            check(found.error_code, found.error_message, "describe", group=group)
+        except Refused as error:
+            if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+                raise
+            return []
+        own = self._application.instance_id
+        return [each.member_metadata for each in found.members if each.group_instance_id != own]
+
+    def join(self) -> dict[str, bytes]:
+        """Returns the metadata of all members by their ids, if this member has to assign. Else it returns nothing."""
+        own = self._application
+        request = JoinGroupRequest(
+            group_id=own.group,
+            session_timeout_ms=own.session_timeout_ms,
+            rebalance_timeout_ms=own.rebalance_timeout_ms,
+            member_id=self.member_id,
+            group_instance_id=own.instance_id,
+            protocol_type=own.protocol_type,
+            protocols=[JoinGroupRequest.JoinGroupRequestProtocol(name=own.protocol, metadata=own.metadata)],
+        )
+        joined = self._ask(self._patient, request, JoinGroupResponse)
+        self.member_id, self._generation = joined.member_id, joined.generation_id
+        return {} if joined.skip_assignment else {each.member_id: each.metadata for each in joined.members}
+
+    def sync(self, assignments: Mapping[str, bytes]) -> bytes:
+        """Returns the assignment of this member."""
+        own = self._application
+        make = SyncGroupRequest.SyncGroupRequestAssignment
+        request = SyncGroupRequest(
+            group_id=own.group,
+            generation_id=self._generation,
+            member_id=self.member_id,
+            group_instance_id=own.instance_id,
+            protocol_type=own.protocol_type,
+            protocol_name=own.protocol,
+            assignments=[make(member_id=member, assignment=data) for member, data in assignments.items()],
+        )
+        return self._ask(self._patient, request, SyncGroupResponse).assignment
+
+    def heartbeat(self) -> None:
+        own = self._application
+        request = HeartbeatRequest(
+            group_id=own.group,
+            generation_id=self._generation,
+            member_id=self.member_id,
+            group_instance_id=own.instance_id,
+        )
+        self._ask(self._client, request, HeartbeatResponse)
+
+    def leave(self, client: Client) -> None:
+        """Another thread may call it, with its own client. A member that is gone already stays so."""
+        own = self._application
+        member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=own.instance_id)
+        request = LeaveGroupRequest(group_id=own.group, members=[member])
+        client.ask_at(client.coordinator(own.group).address, request, LeaveGroupResponse, oldest=3)
+
+    def _ask(
+        self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, answer: type[R]
+    ) -> R:
+        group = self._application.group
+        try:
+            self._coordinator = self._coordinator or self._client.coordinator(group, is_new=True)
+            response = client.ask_at(self._coordinator.address, request, answer)
+            if response.error_code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
+                self.member_id = ""
+            check(response.error_code, operation="read", group=group)
+        except ClientError:
+            self._coordinator = None
+            raise
+        return response

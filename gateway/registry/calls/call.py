@@ -1,0 +1,121 @@
+"""The parts of a request that all calls read in the same way, and the forms of their answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from gateway.http.api import ApiError, Request, decoded
+from gateway.registry.state import errors
+from gateway.registry.state.drafts import Offer
+from gateway.registry.state.finding import LATEST
+from gateway.registry.state.records import NUMBER_MAX, Version
+from gateway.registry.state.state import State
+from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_of, joined, within
+from schemas import InvalidSchema
+
+T = TypeVar("T")
+
+CONTEXT: Final = "context"
+TAKES_NEW_FIELDS: Final = "confluent-accept-unknown-properties"
+
+
+class Call:
+    __slots__ = ("body", "context", "request", "state")
+
+    def __init__(self, request: Request, body: bytes, state: State) -> None:
+        self.request = request
+        self.body = body
+        self.state = state
+        self.context = request.names.get(CONTEXT, DEFAULT_CONTEXT)
+        """The context of `/contexts/{context}` before the path."""
+
+    @property
+    def scope(self) -> str:
+        """The subject or the context of a setting. An alias does not redirect it."""
+        named = self.request.names.get("subject")
+        return joined(self.context) if named is None else within(self.context, named)
+
+    @property
+    def subject(self) -> str:
+        return self.state.behind_alias(self.scope)
+
+    @property
+    def number(self) -> int:
+        text = self.request.names["version"].strip()
+        if text.lower() in ("latest", "-1"):
+            return LATEST
+        if (number := _whole(text)) is None or number == 0:
+            raise ApiError(
+                errors.INVALID_VERSION,
+                f"The specified version '{text}' is not a valid version id. "
+                'Allowed values are between [1, 2^31-1] and the string "latest"',
+            )
+        return number
+
+    @property
+    def id(self) -> int:
+        text = self.request.names["id"]
+        if (id := _whole(text)) is not None:
+            return id
+        raise errors.no_schema(text) if _whole(text.removeprefix("-")) else ApiError(404, "HTTP 404 Not Found")
+
+    @property
+    def with_deleted(self) -> bool:
+        return self.request.flag("deleted")
+
+    @property
+    def normalizes(self) -> bool:
+        return self.request.flag("normalize")
+
+    @property
+    def takes_new_fields(self) -> bool:
+        """Confluent's newer clients say so. Others get the fields of its version 7, since old ones fail at more."""
+        return self.request.header(TAKES_NEW_FIELDS).lower() == "true"
+
+    def offer(self) -> Offer:
+        return decoded(self.body, Offer)
+
+    def page(self, items: Iterable[T], usual_limit: int | None = None) -> list[T]:
+        offset, limit = self.request.number("offset", 0), self.request.number("limit", -1)
+        if not 0 <= offset <= NUMBER_MAX:
+            raise ApiError(400, f"offset={offset} must be from 0 to {NUMBER_MAX}")
+        return list(islice(islice(items, offset, None), min(limit, NUMBER_MAX) if limit > 0 else usual_limit))
+
+    def text_of(self, version: Version) -> str:
+        format = self.request.text("format")
+        try:
+            return self.state.parser.schema(version).formatted(format) if format else version.schema
+        except InvalidSchema as error:
+            raise errors.invalid_schema(str(error)) from None
+
+    def content_of(self, version: Version) -> dict[str, Any]:
+        """Returns the fields that belong to an id."""
+        fields: dict[str, Any] = {}
+        if self.takes_new_fields:
+            fields = {"guid": version.guid(), "schemaType": version.language}
+        elif version.schema_type is not None:
+            fields = {"schemaType": version.schema_type}
+        if version.references is not None:
+            context = context_of(version.subject)
+            qualified = (replace(each, subject=within(context, each.subject)) for each in version.references)
+            is_qualified = self.request.text("referenceFormat") == "qualified"
+            fields["references"] = list(qualified) if is_qualified else version.references
+        if version.metadata is not None:
+            fields["metadata"] = version.metadata
+        if version.rule_set is not None:
+            fields["ruleSet"] = version.rule_set
+        fields["schema"] = self.text_of(version)
+        return fields
+
+    def whole(self, version: Version) -> dict[str, Any]:
+        fields = {"subject": version.subject, "version": version.version, "id": version.id, **self.content_of(version)}
+        return {**fields, "deleted": version.deleted} if self.takes_new_fields else fields
+
+
+def _whole(text: str) -> int | None:
+    is_number = text.isascii() and text.isdigit() and len(text) <= len(str(NUMBER_MAX))
+    return int(text) if is_number and int(text) <= NUMBER_MAX else None

@@ -1,0 +1,106 @@
+"""The calls below `/subjects` and `/compatibility`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from gateway.http.api import ApiError, Response
+from gateway.registry.calls.call import Call
+from gateway.registry.state import deleting, drafts, errors, registering
+from gateway.registry.state.finding import LATEST, by_metadata, by_number, numbered, subjects_with
+from gateway.registry.state.records import Outcome, Version
+from gateway.registry.state.subjects import ALL_CONTEXTS, DEFAULT_CONTEXT, within
+
+
+def listing(call: Call) -> list[str]:
+    prefix = call.request.text("subjectPrefix")
+    everywhere = prefix is None and call.context == DEFAULT_CONTEXT
+    found = subjects_with(call.state, ALL_CONTEXTS if everywhere else within(call.context, prefix or ""))
+    is_deleted_only = call.request.flag("deletedOnly")
+    if call.with_deleted and not is_deleted_only:
+        return call.page(found)
+    return call.page(each for each in found if (call.state.latest(each) is None) == is_deleted_only)
+
+
+def versions(call: Call) -> list[int]:
+    subject, is_deleted_only = call.subject, call.request.flag("deletedOnly")
+    if call.state.latest(subject, call.with_deleted or is_deleted_only) is None:
+        raise errors.no_subject(subject)
+    found = call.state.subjects[subject].values()
+    if call.request.flag("deletedAsNegative"):
+        return call.page(-each.version if each.deleted else each.version for each in found)
+    shown = {True} if is_deleted_only else {False, call.with_deleted}
+    return call.page(each.version for each in found if each.deleted in shown)
+
+
+def version(call: Call) -> dict[str, Any]:
+    return call.whole(by_number(call.state, call.subject, call.number, call.with_deleted))
+
+
+def text(call: Call) -> Response:
+    return Response(200, call.text_of(by_number(call.state, call.subject, call.number, call.with_deleted)).encode())
+
+
+def referrers(call: Call) -> list[int]:
+    found = by_number(call.state, call.subject, call.number, with_deleted=True)
+    return call.page(sorted({each.id for each in call.state.referrers(found, call.with_deleted)}))
+
+
+def with_metadata(call: Call) -> dict[str, Any]:
+    query = call.request.query
+    wanted = dict(zip(query.get("key", ()), query.get("value", ()), strict=False))
+    return call.whole(by_metadata(call.state, call.subject, wanted, call.with_deleted))
+
+
+def look_up(call: Call) -> dict[str, Any]:
+    return call.whole(drafts.look_up(call.state, call.subject, call.offer(), call.normalizes, call.with_deleted))
+
+
+def registered(call: Call) -> dict[str, Any] | None:
+    offer = call.offer()
+    found = registering.registered(call.state, call.subject, offer, call.normalizes)
+    return None if found is None else _receipt(call, offer, found)
+
+
+def register(call: Call) -> Outcome[dict[str, Any]]:
+    offer = call.offer()
+    new, changes = registering.register(call.state, call.subject, offer, call.normalizes)
+    return Outcome(_receipt(call, offer, new), changes)
+
+
+def _receipt(call: Call, offer: drafts.Offer, stored: Version) -> dict[str, Any]:
+    """A client must learn of rules that it did not send, because it has to run them."""
+    if call.takes_new_fields or (stored.metadata, stored.rule_set) != (offer.metadata, offer.rule_set):
+        return {"id": stored.id, "version": stored.version, **call.content_of(stored)}
+    return {"id": stored.id}
+
+
+def delete_version(call: Call) -> Outcome[int]:
+    return deleting.delete_version(call.state, call.subject, call.number, call.request.flag("permanent"))
+
+
+def delete_subject(call: Call) -> Outcome[list[int]]:
+    return deleting.delete_subject(call.state, call.subject, call.request.flag("permanent"))
+
+
+def check(call: Call) -> dict[str, Any]:
+    state, is_verbose = call.state, call.request.flag("verbose")
+    earlier, offer = _compared(call), call.offer()
+    try:
+        draft = drafts.Draft(state, call.subject, offer, call.normalizes, is_new=True)
+        conflict = registering.conflict_of(state, draft, draft.inheriting(), earlier)
+        messages = [] if conflict is None else registering.messages_of(draft, conflict)
+    except ApiError as error:
+        if not is_verbose:
+            raise
+        messages = [str(error)]
+    return {"is_compatible": not messages, "messages": messages} if is_verbose else {"is_compatible": not messages}
+
+
+def _compared(call: Call) -> list[Version]:
+    if "version" not in call.request.names:
+        return list(call.state.newest_first(call.subject))
+    found = numbered(call.state, call.subject, call.number)
+    if found is None and call.number != LATEST:
+        raise errors.no_version(call.number)
+    return [] if found is None else [found]

@@ -1,0 +1,1 @@
+"""The input and output of a registry: its topic, its election, its leader, and the rights of its visitors."""

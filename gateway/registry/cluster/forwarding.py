@@ -1,0 +1,51 @@
+"""Hands a change to the elected leader, with the visitor's own login. No other address ever gets it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+from client.schemas.access import PREFIX, Access, access_of
+from client.schemas.errors import RegistryDown, RegistryRefused
+from client.schemas.transport import Transport
+from gateway.http.api import ApiError
+from gateway.registry.cluster.ballots import Identity
+from gateway.registry.state import errors
+
+FORWARDED: Final = "x-forward"
+"""A registry does not forward a request with this header again."""
+
+
+class Errand(NamedTuple):
+    method: str
+    address: str
+    """The path and the query, as they came."""
+    body: Any
+    authorization: str | None
+    headers: Mapping[str, str]
+
+
+class Forwarder:
+    def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
+        """With https it trusts `ssl.truststore.*`, and shows `ssl.keystore.*`, as the listener does."""
+        self._own = own
+        stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}
+        self._tls = cache(access_of(stores).tls)
+
+    def forward(self, leader: Identity, errand: Errand, timeout_s: float) -> Any:
+        """Returns the leader's answer. Raises ApiError."""
+        if errand.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
+            raise ApiError(errors.STORE_FAILED, f"The leader {leader.url} has no TLS, so it does not get your login")
+        access = Access(None, self._tls, {**errand.headers, FORWARDED: "true"}).logged_in(errand.authorization)
+        transport = Transport(leader.url, access, timeout_s)
+        try:
+            return transport.ask(errand.method, errand.address, errand.body)
+        except RegistryRefused as error:
+            raise ApiError(
+                error.code if str(error.code)[:3] == str(error.status) else error.status, str(error)
+            ) from None
+        except RegistryDown as error:
+            raise ApiError(errors.FORWARDING_FAILED, f"The change was not forwarded to the leader. {error}") from None
+        finally:
+            transport.close()

@@ -1,0 +1,49 @@
+"""Lets a follower read to the end of the topic before it answers, so that clients find their own writes anywhere.
+
+If the cluster does not tell the end in time, the follower answers from the state that it has: schemas stay readable
+while the cluster is away.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Final
+
+from client.errors import ClientError
+from gateway.registry.cluster.store import Store
+from gateway.registry.cluster.topic import Topic
+
+WAIT_S: Final = 2.0
+REST_S: Final = 2.0
+"""After a failure, answers do not wait for so long."""
+
+
+class Freshness:
+    """It serves one event loop."""
+
+    def __init__(self, topic: Topic, store: Store) -> None:
+        self._topic = topic
+        self._store = store
+        self._thread = ThreadPoolExecutor(1, "registry-freshness")
+        self._next: Future[None] | None = None
+        self._rests_until_s = 0.0
+
+    async def ensure(self) -> None:
+        if self._store.problem is not None or time.monotonic() < self._rests_until_s:
+            return
+        # Requests share a question that has not left yet. One that is under way may miss their writes.
+        if self._next is None or self._next.running() or self._next.done():
+            self._next = self._thread.submit(self._catch_up)
+        await asyncio.wait([asyncio.wrap_future(self._next)], timeout=WAIT_S)
+
+    def close(self) -> None:
+        self._thread.submit(self._topic.close)
+        self._thread.shutdown(wait=False)
+
+    def _catch_up(self) -> None:
+        try:
+            self._store.reach(self._topic.offset(), time.monotonic() + WAIT_S)
+        except ClientError:
+            self._rests_until_s = time.monotonic() + REST_S

@@ -1,0 +1,68 @@
+"""The rights of a visitor are those of its user on `_schemas`: Read to look up, Write to change as well.
+
+The cluster is asked with the visitor's own login, so any authorizer decides, and the registry needs no right to ACLs.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from starlette.concurrency import run_in_threadpool
+
+from client.client import Client
+from client.errors import Unreachable, check
+from gateway.http.api import ApiError
+from gateway.http.clients import Clients
+from gateway.http.logins import Visitor
+from gateway.registry.state.errors import NO_RIGHT
+from protocol.acls import Operation
+from protocol.errors import ErrorCode
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+
+GOOD_S: Final = 5.0
+"""For so long a right that was granted is not asked for again. A refusal is never remembered."""
+_WITH_OPERATIONS: Final = 8
+"""The first version of Metadata that tells a user's rights."""
+
+
+class Rights:
+    """It serves one event loop."""
+
+    def __init__(self, topic: str) -> None:
+        self._topic = topic
+        self._known: WeakKeyDictionary[Clients, tuple[float, int]] = WeakKeyDictionary()
+        """For each login, until when its operations count."""
+
+    async def check(self, visitor: Visitor, changes: bool) -> None:
+        """Raises ApiError without the right, and ClientError if the cluster cannot be asked."""
+        enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
+        until_s, operations = self._known.get(visitor.clients, (0.0, 0))
+        if time.monotonic() >= until_s or not operations & enough:
+            operations = await run_in_threadpool(self._operations, visitor)
+            self._known[visitor.clients] = time.monotonic() + GOOD_S, operations
+        if not operations & enough:
+            action, right = ("change", "write") if changes else ("read", "read")
+            raise ApiError(
+                NO_RIGHT,
+                f"{visitor.name} may not {action} schemas: that takes the right to {right} topic {self._topic}",
+            )
+
+    def _operations(self, visitor: Visitor) -> int:
+        with visitor.clients.lend() as client:
+            return client.retry(lambda: self._asked(client))
+
+    def _asked(self, client: Client) -> int:
+        request = MetadataRequest(
+            topics=[MetadataRequest.MetadataRequestTopic(name=self._topic)],
+            allow_auto_topic_creation=False,
+            include_topic_authorized_operations=True,
+        )
+        (topic,) = client.ask(request, MetadataResponse, oldest=_WITH_OPERATIONS).topics
+        if topic.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            return 0
+        if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise Unreachable(f"The broker does not know the topic {self._topic} yet")
+        check(topic.error_code)
+        return max(topic.topic_authorized_operations, 0)

@@ -1,0 +1,156 @@
+"""Keeps the state equal to the topic. One thread reads the topic, and nothing else changes the state.
+
+Two locks guard the state, and the reader takes both. The event loop takes `glance` for a quick answer. Threads that
+parse schemas take the other one, so the loop never waits for them.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from client.errors import ClientError, Refused, Unreachable
+from client.fetched import Fetched, batches_of, next_offset
+from client.offsets import EARLIEST
+from gateway.registry.cluster.topic import PRODUCER_ID, Topic
+from gateway.registry.state.state import State
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import Uuid
+from protocol.records.record import Record, increment_sequence
+
+PAUSE_S: Final = 0.05
+PAUSE_MAX_S: Final = 1.0
+
+log = logging.getLogger(__name__)
+
+
+class Place(NamedTuple):
+    """How far the state has read."""
+
+    offset: int = 0
+    sequence: int = 0
+    """The next batch of a registry has this one."""
+
+
+class Store:
+    def __init__(self, topic: Topic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
+        """The reader calls `on_rejection` when the state has repairs for the topic."""
+        self.state = new_state()
+        self.glance = threading.Lock()
+        self.place = Place()
+        self.is_loaded = False
+        """Whether the state has all records that the topic had at the start."""
+        self.problem: ClientError | None = None
+        """The reader's last attempt has failed with this error."""
+        self.cluster_id: str | None = None
+        self._topic = topic
+        self._new_state = new_state
+        self._on_rejection = on_rejection
+        self._turn = threading.Condition(threading.Lock())
+        self._topic_id: Uuid | None = None
+        self._seen: list[Record] | None = None
+        self._stopped = threading.Event()
+
+    def start(self) -> None:
+        threading.Thread(target=self._run, name="registry-reader", daemon=True).start()
+
+    def stop(self) -> None:
+        self._stopped.set()
+
+    @contextmanager
+    def held(self) -> Iterator[State]:
+        """Keeps the state and the place as they are, for a thread that may take long."""
+        with self._turn:
+            yield self.state
+
+    @contextmanager
+    def watching(self) -> Iterator[list[Record]]:
+        """Collects the records that the reader applies meanwhile. Only the writer watches."""
+        self._seen = []
+        try:
+            yield self._seen
+        finally:
+            self._seen = None
+
+    def reach(self, offset: int, until_s: float) -> None:
+        """Waits until the state has the records before `offset`. Raises Unreachable."""
+        with self._turn:
+            if not self._turn.wait_for(
+                lambda: self.is_loaded and self.place.offset >= offset, until_s - time.monotonic()
+            ):
+                raise Unreachable(f"The registry has not read its topic to the end: {self.problem or 'it is slow'}")
+
+    def _run(self) -> None:
+        pause_s = PAUSE_S
+        while not self._stopped.is_set():
+            try:
+                self._follow()
+            except ClientError as error:
+                if self._stopped.is_set():
+                    break
+                if str(error) != str(self.problem):
+                    log.warning("the registry cannot read its topic: %s", error)
+                pause_s = PAUSE_S if self.problem is None else min(pause_s * 2, PAUSE_MAX_S)
+                self.problem = error
+                self._stopped.wait(pause_s)
+            except Exception as error:
+                # State and topic may differ now, so nothing more is answered from the state.
+                log.exception("the reader of the registry has failed")
+                self.problem, self.is_loaded = ClientError(f"The reader has failed ({type(error).__name__})"), False
+                break
+        self._topic.close()
+
+    def _follow(self) -> None:
+        self.cluster_id, topic_id = self._topic.open()
+        if topic_id != self._topic_id:
+            self._restart(topic_id)
+        end = self._topic.end()
+        while not self._stopped.is_set():
+            if not self.is_loaded and self.place.offset >= end:
+                with self._turn:
+                    self.is_loaded = True
+                    self._turn.notify_all()
+            if self.is_loaded:
+                self.problem = None
+            try:
+                self._apply(self._topic.fetch(self.place.offset))
+            except DecodeError as error:
+                raise ClientError(f"The topic is damaged at offset {self.place.offset}: {error}") from None
+            except Refused as error:
+                if error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                    self._topic_id = None
+                raise
+
+    def _restart(self, topic_id: Uuid) -> None:
+        if self.is_loaded:
+            log.warning("the topic of the registry was replaced or has lost records: it is read again")
+        start = self._topic.offset(EARLIEST)
+        with self._turn, self.glance:
+            self.state, self.place, self.is_loaded = self._new_state(), Place(start), False
+        self._topic_id = topic_id
+
+    def _apply(self, fetched: Fetched) -> None:
+        if not fetched.data:
+            return
+        records: list[Record] = []
+        sequence = self.place.sequence
+        for batch in batches_of(fetched):
+            records += (each for each in batch.records() if each.offset >= fetched.start)
+            if batch.producer_id == PRODUCER_ID:
+                sequence = increment_sequence(batch.last_sequence, 1)
+        with self._turn, self.glance:
+            problems = [
+                (each.offset, problem) for each in records if (problem := self.state.apply(each.key, each.value))
+            ]
+            self.place = Place(next_offset(fetched), sequence)
+            if (seen := self._seen) is not None:
+                seen += records
+            self._turn.notify_all()
+        if problems:
+            offset, problem = problems[0]
+            log.warning("the registry skips %d record(s); the first has offset %d: %s", len(problems), offset, problem)
+            self._on_rejection()

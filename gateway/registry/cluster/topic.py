@@ -1,0 +1,193 @@
+"""The one partition of `_schemas`: it is created, checked, read and written here.
+
+All registries of Barnabas write as one idempotent producer. A batch carries the sequence that follows the last one
+its writer has read. So the broker appends it only if no other registry has written since: a compare-and-set.
+The broker refuses a late batch, or takes it for a repetition. A deposed leader cannot write, however long it paused.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
+
+from client.client import Client
+from client.configs import TOPIC, Resource, describe_configs
+from client.errors import ClientError, Refused, Unreachable, check
+from client.fetched import Fetched
+from client.offsets import LATEST, offsets_from
+from client.topics import NewTopic, create_topic
+from gateway.registry.options import Options
+from gateway.registry.state.records import Change
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition, Uuid
+from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.messages.produce import ProduceRequest, ProduceResponse
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
+
+T = TypeVar("T")
+
+PRODUCER_ID: Final = 1 << 62
+"""Clusters count producer ids up from 0, so no client gets this one."""
+POLL_MS: Final = 2000
+PIECE_BYTES: Final = 1 << 20
+_FETCH_BY_ID: Final = 13
+"""From this version on, a fetch fails if the topic was deleted and created again."""
+_PRODUCE_BY_NAME: Final = 12
+_POLICY: Final = "cleanup.policy"
+_REPEATED: Final = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+    ErrorCode.REQUEST_TIMED_OUT,
+)
+
+log = logging.getLogger(__name__)
+
+
+class Unfit(ClientError):
+    """The topic would lose schemas or their order."""
+
+
+class Topic:
+    """It serves one thread. Its methods raise ClientError."""
+
+    def __init__(self, client: Client, options: Options) -> None:
+        self._client = client
+        self._options = options
+        self._partition = TopicPartition(options.topic, 0)
+        self._place: tuple[int, Uuid] | None = None
+        """The leader and the id of the topic, until a request fails."""
+
+    def close(self) -> None:
+        self._client.close()
+
+    def open(self) -> tuple[str | None, Uuid]:
+        """Creates the topic if it is missing, and checks it. Returns the ids of the cluster and of the topic."""
+        described = self._describe()
+        if described.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            self._create()
+        self._place = None
+        _, topic_id = self._repeating(self._located)
+        if not self._options.skips_validation:
+            self._check(len(self._describe().partitions))
+        return self._client.view().cluster_id, topic_id
+
+    def offset(self, place: int = LATEST) -> int:
+        """Returns the offset behind the last committed record, or at another place. It is one attempt."""
+
+        def attempt(leader: int, _: Uuid) -> int:
+            found = offsets_from(self._client, leader, {self._partition: place})
+            if not found:
+                raise Unreachable(f"Broker {leader} does not lead {self._partition} at this moment")
+            return found[self._partition].offset
+
+        return self._at_leader(attempt)
+
+    def end(self) -> int:
+        """Returns the offset behind the last committed record, and outlasts an election in the cluster."""
+        return self._repeating(self.offset)
+
+    def fetch(self, offset: int) -> Fetched:
+        """Returns the batches from an offset on, and waits a while for the first. It is one attempt."""
+
+        def attempt(leader: int, topic_id: Uuid) -> Fetched:
+            part = FetchRequest.FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=PIECE_BYTES)
+            wanted = FetchRequest.FetchTopic(topic=self._options.topic, topic_id=topic_id, partitions=[part])
+            request = FetchRequest(max_wait_ms=POLL_MS, min_bytes=1, max_bytes=PIECE_BYTES, topics=[wanted])
+            response = self._client.ask(request, FetchResponse, leader, newest=_FETCH_BY_ID)
+            check(response.error_code)
+            (answer,) = response.responses[0].partitions
+            check(answer.error_code, operation="read", topic=self._options.topic)
+            assert answer.records is None or isinstance(answer.records, bytes | bytearray | memoryview)
+            return Fetched(self._partition, offset, answer.records or b"")
+
+        return self._at_leader(attempt)
+
+    def append(self, changes: Sequence[Change], sequence: int) -> int | None:
+        """Returns the offset of the batch with this sequence, which may be that of another registry.
+
+        Returns None if the broker has refused the sequence. The sequence also makes a repetition harmless."""
+        now_ms = time.time_ns() // 1_000_000
+        records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
+        batch = build_batch(records, producer_id=PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
+        data = ProduceRequest.PartitionProduceData(index=0, records=batch)
+        topics = [ProduceRequest.TopicProduceData(name=self._options.topic, partition_data=[data])]
+        request = ProduceRequest(acks=-1, timeout_ms=self._client.request_timeout_ms, topic_data=topics)
+
+        def attempt(leader: int, _: Uuid) -> int | None:
+            response = self._client.ask(request, ProduceResponse, leader, newest=_PRODUCE_BY_NAME)
+            (written,) = response.responses[0].partition_responses
+            if written.error_code in (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+                return None
+            check(written.error_code, written.error_message, "write", topic=self._options.topic)
+            return written.base_offset
+
+        return self._repeating(lambda: self._at_leader(attempt))
+
+    def _repeating(self, attempt: Callable[[], T]) -> T:
+        def once() -> T:
+            try:
+                return attempt()
+            except Refused as error:
+                if error.code in _REPEATED:
+                    raise Unreachable(f"{self._options.topic}: {error}") from error
+                raise
+
+        return self._client.retry(once)
+
+    def _at_leader(self, attempt: Callable[[int, Uuid], T]) -> T:
+        try:
+            return attempt(*self._located())
+        except ClientError:
+            self._place = None
+            raise
+
+    def _located(self) -> tuple[int, Uuid]:
+        if self._place is None:
+            described = self._describe()
+            check(described.error_code, operation="read", topic=self._options.topic)
+            leader = next((each.leader_id for each in described.partitions if each.partition_index == 0), -1)
+            if leader < 0:
+                raise Unreachable(f"{self._partition} has no leader at this moment")
+            self._place = leader, described.topic_id
+        return self._place
+
+    def _describe(self) -> MetadataResponse.MetadataResponseTopic:
+        wanted = [MetadataRequest.MetadataRequestTopic(name=self._options.topic)]
+        response = self._client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse)
+        self._client.learn(response)
+        return response.topics[0]
+
+    def _create(self) -> None:
+        name, wanted = self._options.topic, self._options.replication_factor
+        replicas = min(wanted, len(self._client.view().nodes))
+        configs = {**self._options.topic_configs, _POLICY: "compact"}
+        try:
+            create_topic(self._client, NewTopic(name, 1, replicas, configs=configs))
+        except Refused as error:
+            if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+        else:
+            log.info("created the topic %s with replication factor %d", name, replicas)
+
+    def _check(self, partitions: int) -> None:
+        name = self._options.topic
+        if partitions > 1:
+            raise Unfit(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
+        resource = Resource(TOPIC, name)
+        try:
+            entries = self._repeating(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
+        except Refused as error:
+            if error.right is None:
+                raise
+            log.warning("%s of %s is not checked, and must be compact: %s", _POLICY, name, error)
+            return
+        policy = next((each.value for each in entries if each.name == _POLICY), None)
+        if policy != "compact":
+            raise Unfit(
+                f"The topic {name} has {_POLICY}={policy}, so the cluster would delete schemas: set it to compact"
+            )

@@ -1,0 +1,229 @@
+"""One registry at work. It runs each call on the event loop, on a thread, in the writer, or at the leader."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from string import punctuation
+from typing import Any, Final
+from urllib.parse import quote
+
+from client.client import Client
+from client.errors import ClientError, Refused, Unreachable
+from gateway.http.api import NO_CONTENT, ApiError, Request, decoded
+from gateway.http.service import Surroundings
+from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call
+from gateway.registry.calls.table import Row, Way
+from gateway.registry.cluster.ballots import Identity, identity_at
+from gateway.registry.cluster.election import Election
+from gateway.registry.cluster.forwarding import FORWARDED, Errand, Forwarder
+from gateway.registry.cluster.freshness import WAIT_S, Freshness
+from gateway.registry.cluster.store import Store
+from gateway.registry.cluster.topic import Topic
+from gateway.registry.cluster.writer import Deposed, Writer
+from gateway.registry.options import Options
+from gateway.registry.state import errors
+from gateway.registry.state.records import Config, Outcome
+from gateway.registry.state.state import State
+
+WAITING_MAX: Final = 2000
+"""So many requests may wait for a thread, the topic or a leader."""
+FORWARDERS: Final = 4
+REQUEST_S: Final = 5.0
+"""A broker has so long for one answer."""
+PAUSE_S: Final = 0.02
+FORWARD_PAUSE_S: Final = 0.2
+_NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
+
+
+class Registry:
+    def __init__(self, surroundings: Surroundings, options: Options) -> None:
+        """Raises ClientError."""
+        self._surroundings = surroundings
+        self._options = options
+        self._timeout_s = options.timeout_ms / 1000
+        own = identity_at(surroundings.url, options.is_eligible)
+        defaults = Config(compatibility_level=options.level)
+        self._store = Store(self._topic(REQUEST_S), lambda: State(defaults), self._repair_soon)
+        self._election = Election(own, options, self._connect, self._repair_soon)
+        self._freshness = Freshness(self._topic(WAIT_S), self._store)
+        self._written = self._topic(REQUEST_S)
+        self._writer = Writer(self._written, self._store, self._election.is_leader)
+        self._forwarder = Forwarder(own, surroundings.properties)
+        self._parsing = ThreadPoolExecutor(1, "registry-parser")
+        self._writing = ThreadPoolExecutor(1, "registry-writer")
+        self._forwarding = ThreadPoolExecutor(FORWARDERS, "registry-forwarder")
+        self._waiting = 0
+
+    def start(self) -> None:
+        self._store.start()
+        self._election.start()
+
+    def close(self) -> None:
+        self._store.stop()
+        self._election.stop()
+        self._freshness.close()
+        self._writing.submit(self._written.close)
+        for threads in (self._parsing, self._writing, self._forwarding):
+            threads.shutdown(wait=False)
+
+    @property
+    def cluster_id(self) -> str | None:
+        return self._store.cluster_id
+
+    async def loaded(self) -> None:
+        """Waits until the topic is read. Raises ApiError."""
+        store = self._store
+        if store.is_loaded:
+            return
+        until_s = time.monotonic() + self._timeout_s
+        with self._counted():
+            while not store.is_loaded:
+                if not _may_pass(store.problem) or time.monotonic() >= until_s:
+                    cause = store.problem or "it is still reading"
+                    raise ApiError(errors.STORE_FAILED, f"The registry has not read {self._options.topic}: {cause}")
+                await asyncio.sleep(PAUSE_S)
+
+    async def answer(self, row: Row, request: Request) -> Any:
+        """Raises ApiError and ClientError."""
+        if row.way is not Way.LASTING:
+            with self._counted():
+                return await self._answer_fresh(row, request)
+        try:
+            return await self._read(row.answer, request)
+        except ApiError as error:
+            if error.code != errors.NO_SCHEMA or self._election.is_leader():
+                raise
+        with self._counted():
+            await self._freshness.ensure()
+            return await self._read(row.answer, request)
+
+    async def _answer_fresh(self, row: Row, request: Request) -> Any:
+        body = b"" if row.way is Way.QUICK else await request.body()
+        if not self._election.is_leader():
+            await self._freshness.ensure()
+        if row.way is Way.QUICK:
+            return await self._read(row.answer, request)
+        if row.way is Way.PARSING:
+            return await self._study(row.answer, request, body)
+        known = None if row.shortcut is None else await self._study(row.shortcut, request, body)
+        return await self._change(row, request, body) if known is None else known
+
+    async def _read(self, answer: Callable[[Call], Any], request: Request) -> Any:
+        if request.text("format"):
+            return await self._study(answer, request, b"")
+        with self._store.glance:
+            return answer(Call(request, b"", self._store.state))
+
+    async def _study(self, answer: Callable[[Call], Any], request: Request, body: bytes) -> Any:
+        until_s = time.monotonic() + self._timeout_s
+
+        def work() -> Any:
+            if time.monotonic() > until_s:
+                raise ApiError(errors.TIMED_OUT, "The registry is busy with other schemas: try again in a moment")
+            with self._store.held() as state:
+                return answer(Call(request, body, state))
+
+        return await asyncio.wrap_future(self._parsing.submit(work))
+
+    async def _change(self, row: Row, request: Request, body: bytes) -> Any:
+        """Makes the change here or at the leader, and outlasts an election."""
+        until_s = time.monotonic() + self._timeout_s
+        is_forwarded = request.header(FORWARDED).lower() == "true"
+        failure: ApiError | None = None
+        while time.monotonic() < until_s:
+            leader = self._election.leader()
+            if leader is self._election.own:
+                with suppress(Deposed):
+                    return await self._write(lambda state: row.answer(Call(request, body, state)), until_s)
+            elif is_forwarded:
+                raise ApiError(errors.NO_LEADER, f"{self._election.own.url} is not the leader")
+            elif leader is None:
+                await asyncio.sleep(PAUSE_S)
+            else:
+                try:
+                    return await self._forward(leader, request, body, until_s)
+                except ApiError as error:
+                    if error.code not in _NO_LEADER_THERE or (
+                        error.code != errors.NO_LEADER and _is_once_only(request)
+                    ):
+                        raise
+                    failure = error
+                await asyncio.sleep(FORWARD_PAUSE_S)
+        raise failure or ApiError(errors.NO_LEADER, f"Leader not known: {self._election.problem}")
+
+    async def _write(self, decide: Callable[[State], Outcome[Any]], until_s: float) -> Any:
+        return await asyncio.wrap_future(self._writing.submit(self._writer.write, decide, until_s))
+
+    async def _forward(self, leader: Identity, request: Request, body: bytes, until_s: float) -> Any:
+        errand = _errand(request, body)
+
+        def work() -> Any:
+            # A leader that hangs has lost its place after one session.
+            timeout_s = min(until_s - time.monotonic(), self._options.session_timeout_ms / 1000)
+            if timeout_s <= 0:
+                raise ApiError(errors.TIMED_OUT, "Other changes have kept the leader busy: try again in a moment")
+            return self._forwarder.forward(leader, errand, timeout_s)
+
+        answer = await asyncio.wrap_future(self._forwarding.submit(work))
+        return NO_CONTENT if answer is None else answer
+
+    def _repair_soon(self) -> None:
+        """Lets the leader undo rejected records now. If that fails, its next change does it."""
+        with self._store.glance:
+            has_repairs = bool(self._store.state.repairs())
+        if has_repairs and self._election.is_leader():
+            with suppress(RuntimeError):  # The registry is closing.
+                self._writing.submit(
+                    self._writer.write, lambda state: Outcome(None), time.monotonic() + self._timeout_s
+                )
+
+    @contextmanager
+    def _counted(self) -> Iterator[None]:
+        if self._waiting >= WAITING_MAX:
+            raise ApiError(errors.BUSY, f"{WAITING_MAX} other requests are waiting: try again in a moment")
+        self._waiting += 1
+        try:
+            yield
+        finally:
+            self._waiting -= 1
+
+    def _topic(self, request_s: float) -> Topic:
+        return Topic(self._connect(request_s), self._options)
+
+    def _connect(self, request_s: float) -> Client:
+        api_s = max(request_s, self._timeout_s / 2)
+        settings = self._surroundings.settings._replace(
+            client_id="barnabas-registry",
+            request_timeout_s=request_s,
+            api_timeout_s=api_s,
+            contact_timeout_s=api_s,
+            backoff_s=PAUSE_S,
+        )
+        return Client(self._surroundings.addresses, settings)
+
+
+def _may_pass(problem: ClientError | None) -> bool:
+    """Tells whether it is worth waiting. A missing right, a wrong login or an unfit topic need a person."""
+    return problem is None or isinstance(problem, Unreachable) or (isinstance(problem, Refused) and not problem.right)
+
+
+def _is_once_only(request: Request) -> bool:
+    """Tells whether a repetition could delete a second version."""
+    return request.method == "DELETE" and not request.names.get("version", "1").isdecimal()
+
+
+def _errand(request: Request, body: bytes) -> Errand:
+    query = request.scope["query_string"]
+    address = quote(request.scope["raw_path"] + (b"?" + query if query else b""), safe=punctuation)
+    takes_new_fields = request.header(TAKES_NEW_FIELDS).lower() == "true"
+    return Errand(
+        request.method,
+        address,
+        None if request.method == "DELETE" else decoded(body, object),
+        request.header("authorization") or None,
+        {TAKES_NEW_FIELDS: "true"} if takes_new_fields else {},
+    )

@@ -1,0 +1,89 @@
+"""From a cluster to the application of its registry."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any, Final
+
+from client.errors import ClientError, Refused
+from gateway.http.api import Api, ApiError, Request, Routes
+from gateway.http.logins import Logins
+from gateway.http.service import Service, Surroundings
+from gateway.http.visitors import Visitors
+from gateway.registry.calls.call import CONTEXT
+from gateway.registry.calls.table import TABLE, Row, Way
+from gateway.registry.cluster.rights import Rights
+from gateway.registry.options import KEYS, options_of
+from gateway.registry.registry import Registry
+from gateway.registry.state import errors
+from gateway.registry.state.subjects import context_named
+from protocol.errors import ErrorCode
+
+__all__ = ["KEYS", "registry_of"]
+
+BODY_BYTES_MAX: Final = 4 << 20
+"""The largest schema has half of this, and JSON escapes some of its characters."""
+CONTENT_TYPES: Final = (
+    "application/vnd.schemaregistry.v1+json",
+    "application/vnd.schemaregistry+json",
+    "application/json",
+)
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+
+
+def registry_of(surroundings: Surroundings) -> Service:
+    """Returns a registry that begins to read its topic and to join its group. Raises ClientError for a bad setting."""
+    door = _Door(surroundings)
+    return Service(Api(door.answer, _content_type, body_bytes_max=BODY_BYTES_MAX, explain=_explained), close=door.close)
+
+
+class _Door:
+    """Finds the route of a request, and lets it in if its visitor has the right."""
+
+    def __init__(self, surroundings: Surroundings) -> None:
+        self._options = options_of(surroundings.properties)
+        self._registry = Registry(surroundings, self._options)
+        logins = Logins(surroundings.addresses, surroundings.settings) if surroundings.has_logins else None
+        self._visitors = None if logins is None else Visitors(logins)
+        self._rights = Rights(self._options.topic)
+        rows = (*TABLE, Row("GET", "/v1/metadata/id", Way.LASTING, lambda call: self._cluster_ids()))
+        self._routes = Routes((row.method, row.pattern, partial(self._let_in, row)) for row in rows)
+        self._registry.start()
+
+    def close(self) -> None:
+        self._registry.close()
+        if self._visitors is not None:
+            self._visitors.close()
+
+    async def answer(self, request: Request) -> Any:
+        path = request.path
+        if len(path) > 2 and path[0] == "contexts":
+            request.names[CONTEXT], request.path = context_named(path[1]), path[2:]
+        return await self._routes(request)
+
+    async def _let_in(self, row: Row, request: Request) -> Any:
+        visitor = None if self._visitors is None else await self._visitors.of(request)
+        await self._registry.loaded()
+        if visitor is not None:
+            await self._rights.check(visitor, row.way is Way.CHANGING)
+        if row.way is Way.CHANGING and request.path[0] == "mode" and not self._options.has_mutable_modes:
+            raise ApiError(errors.NOT_PERMITTED, "Mode changes are not allowed: the registry has mode.mutability=false")
+        return await self._registry.answer(row, request)
+
+    def _cluster_ids(self) -> object:
+        clusters = {"kafka-cluster": self._registry.cluster_id, "schema-registry-cluster": self._options.group}
+        return {"scope": {"path": [], "clusters": clusters}, "id": self._registry.cluster_id}
+
+
+def _content_type(request: Request) -> str:
+    accepted = request.header("accept").lower()
+    for each in CONTENT_TYPES:
+        if each in accepted:
+            return each
+    return CONTENT_TYPES[0]
+
+
+def _explained(error: ClientError) -> ApiError:
+    if isinstance(error, Refused) and error.code in _TOO_LARGE:
+        return ApiError(errors.TOO_LARGE, "The schema is too large for the topic: raise its max.message.bytes")
+    return ApiError(errors.STORE_FAILED, f"The registry cannot use the cluster: {error}")

@@ -1,0 +1,102 @@
+"""Changes of settings and modes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from gateway.http.api import ApiError
+from gateway.registry.state import errors
+from gateway.registry.state.contracts import check_rules
+from gateway.registry.state.deleting import check_unreferenced, check_writable, erasing
+from gateway.registry.state.records import CONFIG, MODE, Change, Config, Mode, Outcome, change, scope_key
+from gateway.registry.state.state import READONLY_OVERRIDE, READWRITE, State
+from gateway.registry.state.subjects import ABOVE_CONTEXTS, check_scope, context_of, split
+from schemas.levels import Level
+
+IMPORT: Final = "IMPORT"
+FORWARD: Final = "FORWARD"
+MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
+_ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
+"""These scopes have the registry's defaults until they get settings."""
+
+
+def level_named(text: str) -> str:
+    name = text.strip().upper()
+    if name not in Level.__members__:
+        names = ", ".join(Level.__members__)
+        raise ApiError(errors.INVALID_LEVEL, f"Invalid compatibility level {text!r}. Valid values are {names}")
+    return name
+
+
+def own_config(state: State, scope: str) -> Config | None:
+    """Returns the settings of this very scope, with the level that holds in it."""
+    config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
+    return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)
+
+
+def own_mode(state: State, scope: str) -> str | None:
+    return state.modes.get(scope, state.mode_in(scope) if scope in _ALWAYS_SET else None)
+
+
+def set_config(state: State, scope: str, fields: Mapping[str, Any]) -> Outcome[Config]:
+    """`fields` have the names of the topic. A field that is null takes a setting away, and a missing one keeps it."""
+    check_scope(scope)
+    try:
+        config = msgspec.convert(
+            msgspec.to_builtins(state.configs.get(scope, Config())) | {**fields, "subject": None}, Config, strict=False
+        )
+    except msgspec.ValidationError as error:
+        raise ApiError(422, f"The settings are not as expected: {error}") from None
+    if config.compatibility_level is not None:
+        config.compatibility_level = level_named(config.compatibility_level)
+    check_rules(config.default_rule_set)
+    check_rules(config.override_rule_set)
+    check_writable(state, scope)
+    return Outcome(config, [change(scope_key(CONFIG, scope), replace(config, subject=scope or None))])
+
+
+def delete_config(state: State, scope: str) -> Outcome[Config]:
+    config = own_config(state, scope)
+    if config is None:
+        raise errors.no_subject(scope)
+    check_writable(state, scope)
+    return Outcome(config, state.tombstones([scope_key(CONFIG, scope)]))
+
+
+def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[str]:
+    check_scope(scope)
+    mode = text.strip().upper()
+    if mode not in MODES:
+        raise ApiError(errors.INVALID_MODE, f"Invalid mode {text!r}. Valid values are {', '.join(MODES)}")
+    if mode == FORWARD and scope != ABOVE_CONTEXTS:
+        raise ApiError(errors.INVALID_MODE, f"Only the scope {ABOVE_CONTEXTS} can have the mode {FORWARD}")
+    begins_import = mode == IMPORT and state.mode_in(scope) != IMPORT and not is_forced
+    changes = _clearing(state, scope) if begins_import else []
+    return Outcome(mode, [*changes, change(scope_key(MODE, scope), Mode(subject=scope or None, mode=mode))])
+
+
+def _clearing(state: State, scope: str) -> list[Change]:
+    """Returns the records that make room for an import. Tombstones do it, since Karapace ignores CLEAR_SUBJECT."""
+    versions = state.versions_in(scope)
+    if not all(each.deleted for each in versions):
+        raise ApiError(
+            errors.NOT_PERMITTED, "Cannot import since found existing subjects: delete them, or add force=true"
+        )
+    check_unreferenced(state, versions, with_deleted=True)
+    return erasing(state, versions)
+
+
+def delete_mode(state: State, scope: str, is_recursive: bool) -> Outcome[str | None]:
+    """With `is_recursive`, the subjects of a context lose their modes too."""
+    mode = own_mode(state, scope)
+    if mode is None and not is_recursive:
+        raise errors.no_subject(scope)
+    context, name = split(scope)
+    scopes = [
+        each for each in state.modes if each == scope or (is_recursive and not name and context_of(each) == context)
+    ]
+    return Outcome(mode, state.tombstones(scope_key(MODE, each) for each in scopes))

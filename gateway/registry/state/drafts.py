@@ -1,0 +1,161 @@
+"""From the schema in a request to a version that could be stored, and to the stored version that is the same."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from gateway.http.api import ApiError
+from gateway.registry.state.contracts import (
+    VERSION_PROPERTY,
+    Json,
+    Metadata,
+    RuleSet,
+    layered,
+    property_of,
+    without_version,
+)
+from gateway.registry.state.errors import invalid_schema, no_schema
+from gateway.registry.state.finding import missing, namesakes, numbered
+from gateway.registry.state.parser import check_references, digest, no_reference
+from gateway.registry.state.records import Reference, Version
+from gateway.registry.state.state import State
+from gateway.registry.state.subjects import context_of, within
+from schemas import InvalidSchema
+
+
+class Offer(Json):
+    """The body of a request with a schema."""
+
+    schema: str | None = None
+    schema_type: str | None = None
+    references: list[Reference] | None = None
+    metadata: Metadata | None = None
+    rule_set: RuleSet | None = None
+    version: int | None = None
+    id: int | None = None
+    schema_tags_to_add: list[object] | None = None
+    schema_tags_to_remove: list[object] | None = None
+    propagate_schema_tags: bool | None = None
+
+    @property
+    def is_empty(self) -> bool:
+        return not self.schema or self.schema.isspace()
+
+
+class Draft:
+    """An offer, parsed and printed. Its `version` has neither a number nor an id yet."""
+
+    def __init__(self, state: State, subject: str, offer: Offer, normalizes: bool, is_new: bool) -> None:
+        """A new schema gets the stricter checks, and cannot refer to deleted versions. Raises ApiError."""
+        if offer.is_empty:
+            raise invalid_schema("Empty schema: the request needs the field `schema`.")
+        self._state = state
+        self.config = state.config_in(subject)
+        raw = Version(
+            subject=subject,
+            version=0,
+            id=0,
+            schema_type=(offer.schema_type or "").strip().upper(),
+            references=_resolved(state, subject, offer.references or [], is_new),
+            metadata=offer.metadata,
+            rule_set=offer.rule_set,
+            schema=offer.schema or "",
+        )
+        self.schema = state.parser.schema(raw, is_new)
+        self.version = replace(raw, schema=self.schema.text)
+        if normalizes or self.config.normalize:
+            references = sorted(set(raw.references or ()), key=lambda each: (each.subject, each.version, each.name))
+            self.version = replace(raw, schema=self._normalized, references=tuple(references) or None)
+
+    def inheriting(self) -> Version:
+        """Returns the version with its whole contract. Without metadata or rules of its own it has those of the latest
+        version. The defaults of the settings lie below them, and the overrides above."""
+        own, config = self.version, self.config
+        before = self._state.latest(own.subject) or own
+        metadata = before.metadata if own.metadata is None else own.metadata
+        rule_set = before.rule_set if own.rule_set is None else own.rule_set
+        return replace(
+            own,
+            metadata=layered(config.default_metadata, metadata, config.override_metadata),
+            rule_set=layered(config.default_rule_set, rule_set, config.override_rule_set),
+        )
+
+    def same(self, version: Version, with_deleted: bool = False) -> Iterator[Version]:
+        """Yields the stored versions of the subject that are the same as `version`. Equal ones come first."""
+        state = self._state
+        for known in self.equals(version):
+            versions = state.uses(context_of(known.subject), known.id).get(version.subject, ())
+            yield from (each for each in reversed(versions) if with_deleted or not each.deleted)
+        plain = digest(version.schema)
+        for stored in state.newest_first(version.subject, with_deleted):
+            if self._has_schema(stored, plain) and self._has_contract(stored, version):
+                yield stored
+
+    def equals(self, version: Version) -> list[Version]:
+        """Returns a version for each id of the context that has this very content."""
+        context = context_of(version.subject)
+        found = self._state.with_guid(version.guid())
+        return [each for each in found if context_of(each.subject) == context and each.content == version.content]
+
+    def _has_schema(self, stored: Version, plain: bytes) -> bool:
+        if stored.schema_type != self.version.schema_type:
+            return False
+        if stored.references != self.version.references:
+            return self.version.references is None and self._state.parser.prints(stored).resolved == plain
+        prints = self._state.parser.prints(stored)
+        return prints.plain == plain or bool(prints.normalized and prints.normalized == self._normalized_digest)
+
+    def _has_contract(self, stored: Version, version: Version) -> bool:
+        """The property `confluent:version` counts only if the request itself names it."""
+        named = property_of(self.version.metadata, VERSION_PROPERTY)
+        return (
+            named in (None, "0", str(stored.version))
+            and without_version(stored.metadata) == without_version(version.metadata)
+            and (stored.rule_set or RuleSet()) == (version.rule_set or RuleSet())
+        )
+
+    @cached_property
+    def _normalized(self) -> str:
+        try:
+            return self.schema.normalized()
+        except InvalidSchema as error:
+            raise invalid_schema(str(error)) from None
+
+    @cached_property
+    def _normalized_digest(self) -> bytes:
+        return digest(self._normalized)
+
+
+def lenient_draft(state: State, subject: str, offer: Offer, normalizes: bool) -> Draft:
+    """Returns a draft for a search. The stricter parse comes first, since a registration may follow and can use it."""
+    try:
+        return Draft(state, subject, offer, normalizes, is_new=True)
+    except ApiError:
+        return Draft(state, subject, offer, normalizes, is_new=False)
+
+
+def look_up(state: State, subject: str, offer: Offer, normalizes: bool, with_deleted: bool) -> Version:
+    """Returns the version that has this schema. Raises ApiError."""
+    for each in namesakes(state, subject):
+        if offer.is_empty or state.latest(each, with_deleted) is None:
+            continue
+        draft = lenient_draft(state, each, offer, normalizes)
+        for version in (draft.version, draft.inheriting()):
+            for found in draft.same(version, with_deleted):
+                return found
+    raise missing(state, subject, with_deleted, no_schema())
+
+
+def _resolved(state: State, subject: str, references: list[Reference], is_new: bool) -> tuple[Reference, ...]:
+    """Returns the references with a number in place of -1, which stands for the latest version."""
+    check_references(len(references))
+    resolved = []
+    for each in references:
+        found = numbered(state, within(context_of(subject), each.subject), each.version, with_deleted=not is_new)
+        if found is None:
+            raise no_reference(each.subject, each.version)
+        resolved.append(replace(each, version=found.version))
+    return tuple(resolved)

@@ -1,0 +1,67 @@
+"""Finds versions by number, id or metadata. As in Confluent's registry, a subject that names no context is looked for
+in the other contexts too."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from gateway.http.api import ApiError
+from gateway.registry.state.contracts import property_of
+from gateway.registry.state.errors import no_schema, no_subject, no_version
+from gateway.registry.state.records import Version
+from gateway.registry.state.state import State
+from gateway.registry.state.subjects import ALL_CONTEXTS, DEFAULT_CONTEXT, context_of, joined, split
+
+LATEST: Final = -1
+
+
+def namesakes(state: State, subject: str) -> Iterator[str]:
+    """Yields the subject, then the subjects of that name in other contexts."""
+    yield subject
+    if subject and context_of(subject) == DEFAULT_CONTEXT:
+        yield from (joined(context, subject) for context in state.contexts()[1:])
+
+
+def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError) -> ApiError:
+    """Returns the error for a search in vain: the subject itself may be missing."""
+    return no_subject(subject) if state.latest(subject, with_deleted) is None else otherwise
+
+
+def numbered(state: State, subject: str, number: int, with_deleted: bool = False) -> Version | None:
+    """The latest version is never a deleted one."""
+    found = state.latest(subject) if number == LATEST else state.version(subject, number)
+    return found if found is not None and (with_deleted or not found.deleted) else None
+
+
+def by_number(state: State, subject: str, number: int, with_deleted: bool) -> Version:
+    for each in namesakes(state, subject):
+        if (found := numbered(state, each, number, with_deleted)) is not None:
+            return found
+    raise missing(state, subject, with_deleted, no_version(number))
+
+
+def by_id(state: State, id: int, subject: str) -> Version:
+    """`subject` says in which context the id counts. It may be a whole context, or a subject without that id."""
+    for each in namesakes(state, subject):
+        if versions := state.uses(context_of(each), id).get(each):
+            return versions[-1]
+    if (found := state.with_id(context_of(subject), id)) is None:
+        raise no_schema(id)
+    return found
+
+
+def by_metadata(state: State, subject: str, wanted: Mapping[str, str], with_deleted: bool) -> Version:
+    for each in state.newest_first(subject, with_deleted):
+        if each.metadata is not None and all(property_of(each.metadata, key) == wanted[key] for key in wanted):
+            return each
+    raise missing(state, subject, with_deleted, no_schema())
+
+
+def subjects_with(state: State, prefix: str) -> list[str]:
+    """Returns subjects in order, soft-deleted ones too. A prefix that begins with `:*:` holds for every context."""
+    if prefix.startswith(ALL_CONTEXTS):
+        start = prefix.removeprefix(ALL_CONTEXTS)
+        return sorted(each for each in state.subjects if split(each)[1].startswith(start))
+    context = context_of(prefix)
+    return sorted(each for each in state.subjects if each.startswith(prefix) and context_of(each) == context)

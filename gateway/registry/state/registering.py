@@ -1,0 +1,171 @@
+"""Registers schemas, and checks them against earlier versions.
+
+Equal content has one id in its context, under any number of subjects. A new id is the highest ever given plus one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from gateway.http.api import ApiError
+from gateway.registry.state import errors
+from gateway.registry.state.configuring import FORWARD, IMPORT, level_named
+from gateway.registry.state.contracts import VERSION_PROPERTY, Metadata, check_rules, layered, property_of
+from gateway.registry.state.deleting import check_writable
+from gateway.registry.state.drafts import Draft, Offer, lenient_draft
+from gateway.registry.state.finding import LATEST
+from gateway.registry.state.records import (
+    NUMBER_MAX,
+    TENANT,
+    Change,
+    Outcome,
+    Version,
+    change,
+    context_key,
+    schema_key,
+)
+from gateway.registry.state.state import State
+from gateway.registry.state.subjects import DEFAULT_CONTEXT, check_subject, context_of
+from schemas.levels import Conflict, Level, check
+
+SENTENCES_MAX: Final = 5
+"""A refusal begins with so many reasons in plain words. Its details have all."""
+
+
+def registered(state: State, subject: str, offer: Offer, normalizes: bool) -> Version | None:
+    """Returns the version that makes a registration needless. It takes no leader. Raises ApiError."""
+    _check_offer(subject, offer)
+    latest = state.latest(subject)
+    if latest is None:
+        return None
+    draft = lenient_draft(state, subject, _completed(offer, latest), normalizes)
+    config = draft.config
+    has_layers = (
+        config.default_metadata or config.override_metadata or config.default_rule_set or config.override_rule_set
+    )
+    whole = draft.version if _imports(state, subject) else draft.inheriting()
+    number = latest.version if offer.version == LATEST else offer.version
+    for version in (whole,) if has_layers or whole == draft.version else (draft.version, whole):
+        for found in draft.same(version):
+            if number in (None, 0, found.version) and _id_of(offer) in (None, found.id):
+                return found
+    return None
+
+
+def register(state: State, subject: str, offer: Offer, normalizes: bool) -> Outcome[Version]:
+    """Raises ApiError."""
+    known = registered(state, subject, offer, normalizes)
+    if known is not None:
+        return Outcome(known)
+    imports = _check_mode(state, subject, offer)
+    draft = Draft(state, subject, _completed(offer, state.latest(subject)), normalizes, is_new=not imports)
+    new = _numbered(state, draft.version if imports else draft.inheriting(), offer, imports)
+    if not imports and (conflict := conflict_of(state, draft, new, state.newest_first(subject))) is not None:
+        raise ApiError(
+            errors.INCOMPATIBLE,
+            f'Schema being registered is incompatible with an earlier schema for subject "{subject}" '
+            f"(version {conflict.version}: {' '.join(conflict.sentences()[:SENTENCES_MAX])}), "
+            f"details: [{', '.join(messages_of(draft, conflict))}]",
+        )
+    new = replace(new, id=_id_for(state, draft, new, _id_of(offer)))
+    # The new record comes first, so that readers know the id at every moment.
+    return Outcome(new, [*_opening(state, context_of(subject)), change(schema_key(new), new), *_superseded(state, new)])
+
+
+def conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
+    """`earlier` has the newest version first. Only those of the same compatibility group count."""
+    group = draft.config.compatibility_group
+    if group:
+        earlier = (each for each in earlier if property_of(each.metadata, group) == property_of(new.metadata, group))
+    return check(
+        Level(level_named(draft.config.compatibility_level or "")),
+        draft.schema,
+        ((each.version, state.parser.schema(each)) for each in earlier),
+        lenient=(draft.config.compatibility_policy or "").upper() == "LENIENT",
+    )
+
+
+def messages_of(draft: Draft, conflict: Conflict) -> list[str]:
+    return [*conflict.messages(), f"{{validateFields: 'false', compatibility: '{draft.config.compatibility_level}'}}"]
+
+
+def _check_offer(subject: str, offer: Offer) -> None:
+    check_subject(subject)
+    check_rules(offer.rule_set)
+    if offer.schema_tags_to_add or offer.schema_tags_to_remove or offer.propagate_schema_tags:
+        raise ApiError(errors.NOT_PERMITTED, "This registry does not edit tags: write them into the schema itself")
+
+
+def _completed(offer: Offer, latest: Version | None) -> Offer:
+    """A request without a schema changes only the contract of the latest version."""
+    if latest is None or not offer.is_empty or (offer.metadata is None and offer.rule_set is None):
+        return offer
+    references = list(latest.references or ())
+    return replace(offer, schema=latest.schema, schema_type=latest.schema_type, references=references)
+
+
+def _id_of(offer: Offer) -> int | None:
+    return None if offer.id is None or offer.id < 0 else offer.id
+
+
+def _imports(state: State, subject: str) -> bool:
+    return state.mode_in(subject) in (IMPORT, FORWARD)
+
+
+def _check_mode(state: State, subject: str, offer: Offer) -> bool:
+    """Tells whether the schema is imported."""
+    check_writable(state, subject)
+    imports = _imports(state, subject)
+    if imports and _id_of(offer) is None:
+        raise ApiError(errors.NOT_PERMITTED, f"Subject {subject} is not in read-write mode: an import needs an id")
+    if not imports and _id_of(offer) is not None:
+        raise ApiError(
+            errors.NOT_PERMITTED, f"Subject {subject} is not in import mode, so the request cannot have an id"
+        )
+    return imports
+
+
+def _numbered(state: State, new: Version, offer: Offer, imports: bool) -> Version:
+    last = state.latest(new.subject, with_deleted=True)
+    following = 1 if last is None else last.version + 1
+    number = offer.version if offer.version is not None and offer.version > 0 else following
+    if number > NUMBER_MAX:
+        raise ApiError(errors.INVALID_VERSION, f"A version can be {NUMBER_MAX} at most")
+    if imports:
+        taken = state.version(new.subject, number)
+        if taken is not None and taken.id != offer.id:
+            raise ApiError(errors.NOT_PERMITTED, f"Version {number} of {new.subject} exists, with the id {taken.id}")
+    elif number != following:
+        raise errors.invalid_schema(f"Version is not one more than previous version: the next one is {following}.")
+    elif offer.version or property_of(new.metadata, VERSION_PROPERTY) is not None:
+        new = replace(new, metadata=layered(new.metadata, Metadata(properties={VERSION_PROPERTY: number})))
+    return replace(new, version=number)
+
+
+def _id_for(state: State, draft: Draft, new: Version, wanted: int | None) -> int:
+    context = context_of(new.subject)
+    equal = [each.id for each in draft.equals(new)]
+    id = (equal[0] if equal else state.highest_ids.get(context, 0) + 1) if wanted is None else wanted
+    if id > NUMBER_MAX:
+        raise ApiError(errors.NOT_PERMITTED, f"An id can be {NUMBER_MAX} at most")
+    if id not in equal and state.with_id(context, id) is not None:
+        raise ApiError(
+            errors.NOT_PERMITTED, f"Overwrite new schema with id {id} is not permitted: another schema has it"
+        )
+    return id
+
+
+def _opening(state: State, context: str) -> list[Change]:
+    if context == DEFAULT_CONTEXT or context in state.recorded_contexts:
+        return []
+    return [change(context_key(context), {"tenant": TENANT, "context": context})]
+
+
+def _superseded(state: State, new: Version) -> list[Change]:
+    """Returns tombstones for earlier, soft-deleted versions with the same id, unless a schema refers to them."""
+    versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
+    old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))
+    return state.tombstones(map(schema_key, old))

@@ -1,0 +1,266 @@
+"""Everything that the records of `_schemas` say, with the indexes that the calls need.
+
+An id keeps its first schema: a later record with the same id and another schema is rejected, as in Confluent's
+registry. Compaction would keep that record, so `repairs` has the records that undo it.
+No schema is parsed while records are read, unless two records spell one id differently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+import msgspec
+from msgspec.json import decode
+from msgspec.structs import replace
+
+from gateway.registry.state import records
+from gateway.registry.state.parser import Parser
+from gateway.registry.state.records import Change, Config, Deletion, HighestIds, Key, Mode, Version, spelled
+from gateway.registry.state.subjects import (
+    ABOVE_CONTEXTS,
+    DEFAULT_CONTEXT,
+    context_of,
+    scopes_of,
+    split,
+    within,
+)
+
+READWRITE: Final = "READWRITE"
+READONLY_OVERRIDE: Final = "READONLY_OVERRIDE"
+_KEY: Final = msgspec.json.Decoder(Key)
+_VERSION: Final = msgspec.json.Decoder(Version)
+
+
+class State:
+    def __init__(self, defaults: Config) -> None:
+        """`defaults` hold where the topic has no setting."""
+        self.defaults = defaults
+        self.subjects: dict[str, dict[int, Version]] = {}
+        """The versions of each subject, the oldest first. Soft-deleted ones are among them."""
+        self.configs: dict[str, Config] = {}
+        self.modes: dict[str, str] = {}
+        self.recorded_contexts: set[str] = set()
+        self.associations: dict[bytes, dict[str, Any]] = {}
+        self.highest_ids: dict[str, int] = {}
+        """For each context."""
+        self.parser = Parser(self.version)
+        self._ids: dict[str, dict[int, dict[str, list[Version]]]] = {}
+        """By context, id and subject."""
+        self._guids: dict[str, list[tuple[str, int]]] = {}
+        self._referrers: dict[tuple[str, int], set[tuple[str, int]]] = {}
+        self._spellings: dict[bytes, set[bytes]] = {}
+        """Other spellings that a key has in the topic. Compaction takes each for a key of its own."""
+        self._rejected: dict[bytes, Version] = {}
+        """The keys whose last record was rejected."""
+
+    # Questions.
+
+    def version(self, subject: str, number: int) -> Version | None:
+        return self.subjects.get(subject, {}).get(number)
+
+    def newest_first(self, subject: str, with_deleted: bool = False) -> Iterator[Version]:
+        return (each for each in reversed(self.subjects.get(subject, {}).values()) if with_deleted or not each.deleted)
+
+    def latest(self, subject: str, with_deleted: bool = False) -> Version | None:
+        return next(self.newest_first(subject, with_deleted), None)
+
+    def uses(self, context: str, id: int) -> dict[str, list[Version]]:
+        """Returns the versions that have this id, by subject."""
+        return self._ids.get(context, {}).get(id, {})
+
+    def with_id(self, context: str, id: int) -> Version | None:
+        for versions in self.uses(context, id).values():
+            return versions[-1]
+        return None
+
+    def with_guid(self, guid: str) -> list[Version]:
+        """Returns a version for each id that has this GUID."""
+        return [found for place in self._guids.get(guid, ()) if (found := self.with_id(*place)) is not None]
+
+    def referrers(self, version: Version, with_deleted: bool) -> list[Version]:
+        places = sorted(self._referrers.get((version.subject, version.version), ()))
+        found = (self.subjects[subject][number] for subject, number in places)
+        return [each for each in found if with_deleted or not each.deleted]
+
+    def contexts(self) -> list[str]:
+        """Returns the default context, then the others in order."""
+        return [DEFAULT_CONTEXT, *sorted((self.recorded_contexts | self._ids.keys()) - {DEFAULT_CONTEXT})]
+
+    def versions_in(self, scope: str) -> list[Version]:
+        context, name = split(scope)
+        if name:
+            return list(self.subjects.get(scope, {}).values())
+        subjects = (each for each in self.subjects if scope == ABOVE_CONTEXTS or context_of(each) == context)
+        return [version for subject in subjects for version in self.subjects[subject].values()]
+
+    def config_in(self, scope: str) -> Config:
+        """Returns the settings that hold in a scope. The narrowest scope that has a setting decides about it."""
+        merged = self.defaults
+        for each in reversed(scopes_of(scope)):
+            if each in self.configs:
+                fields = msgspec.structs.asdict(self.configs[each])
+                merged = replace(merged, **{name: value for name, value in fields.items() if value is not None})
+        return merged
+
+    def mode_in(self, scope: str) -> str:
+        modes = [self.modes[each] for each in scopes_of(scope) if each in self.modes]
+        return READONLY_OVERRIDE if READONLY_OVERRIDE in modes else next(iter(modes), READWRITE)
+
+    def behind_alias(self, subject: str) -> str:
+        config = self.configs.get(subject)
+        return (
+            subject if config is None or not config.alias or not subject else within(context_of(subject), config.alias)
+        )
+
+    # New records.
+
+    def tombstones(self, keys: Iterable[Key]) -> list[Change]:
+        """Returns the records that remove these keys, in each spelling that the topic has."""
+        return [
+            Change(spelling, None)
+            for key in map(spelled, keys)
+            for spelling in (key, *sorted(self._spellings.get(key, ())))
+        ]
+
+    def repairs(self) -> list[Change]:
+        """Returns the records after which the topic ends with the accepted value of every key."""
+        accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
+        return [Change(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
+
+    # Records of the topic.
+
+    def apply(self, raw_key: bytes | None, value: bytes | None) -> str | None:
+        """Takes the next record. Returns the reason if it does not count."""
+        try:
+            key = _KEY.decode(raw_key or b"")
+            problem = self._apply(key, raw_key or b"", value or None)
+        except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+            return f"it cannot be read: {error}"
+        if raw_key and raw_key != (usual := spelled(key)):
+            if value is not None:
+                self._spellings.setdefault(usual, set()).add(raw_key)
+            elif usual in self._spellings:
+                self._spellings[usual].discard(raw_key)
+        return problem
+
+    def _apply(self, key: Key, raw_key: bytes, value: bytes | None) -> str | None:
+        scope = key.subject or ""
+        match key.keytype:
+            case records.SCHEMA if value is not None:
+                return self._accept(raw_key, _VERSION.decode(value))
+            case records.SCHEMA:
+                self._rejected.pop(raw_key, None)
+                self._remove(self.version(scope, key.version or 0))
+            case records.CONFIG if value is not None:
+                self.configs[scope] = replace(decode(value, type=Config), subject=None)
+            case records.CONFIG:
+                self.configs.pop(scope, None)
+            case records.MODE if value is not None:
+                self.modes[scope] = decode(value, type=Mode).mode
+            case records.MODE:
+                self.modes.pop(scope, None)
+            case records.CONTEXT if value is not None:
+                self.recorded_contexts.add(key.context or DEFAULT_CONTEXT)
+            case records.CONTEXT:
+                self.recorded_contexts.discard(key.context or DEFAULT_CONTEXT)
+            case records.ASSOC if value is not None:
+                self.associations[spelled(key)] = decode(value, type=dict[str, Any])
+            case records.ASSOC:
+                self.associations.pop(spelled(key), None)
+            case records.DELETE_SUBJECT if value is not None:
+                self._soft_delete(decode(value, type=Deletion))
+            case records.CLEAR_SUBJECT if value is not None:
+                self._clear(scope)
+            case records.NOOP if value is not None:
+                for context, id in decode(value, type=HighestIds).highest_ids.items():
+                    self._count(context, id)
+            case records.DELETE_SUBJECT | records.CLEAR_SUBJECT | records.NOOP:
+                pass
+            case _:
+                return f"its keytype {key.keytype!r} is unknown"
+        return None
+
+    def _accept(self, raw_key: bytes, new: Version) -> str | None:
+        old = self.version(new.subject, new.version)
+        known = self.with_id(context_of(new.subject), new.id)
+        if known is not None and (known.schema, known.schema_type) != (new.schema, new.schema_type):
+            # Karapace prints a schema in its own way when it deletes it, or uses it for another subject.
+            is_deletion = new.deleted and old is not None and old.id == new.id
+            if not is_deletion and not self.parser.is_respelled(known, new):
+                self._rejected[raw_key] = new
+                return f"the id {new.id} belongs to another schema, version {known.version} of {known.subject!r}"
+        self._rejected.pop(raw_key, None)
+        if old is not None and old.id == new.id:
+            # Karapace drops metadata and rules as well, so only the deletion counts.
+            self._put(replace(old, deleted=new.deleted))
+        else:
+            self._remove(old)
+            self._add(new if known is None else _as_version_of(known, new))
+        return None
+
+    def _soft_delete(self, deletion: Deletion) -> None:
+        for each in self.versions_in(deletion.subject):
+            if each.subject == deletion.subject and each.version <= deletion.version and not each.deleted:
+                self._put(replace(each, deleted=True))
+
+    def _clear(self, scope: str) -> None:
+        for each in self.versions_in(scope):
+            if each.deleted:
+                self._remove(each)
+
+    # Indexes.
+
+    def _add(self, new: Version) -> None:
+        context = context_of(new.subject)
+        versions = self.subjects.setdefault(new.subject, {})
+        is_in_order = new.version > next(reversed(versions), 0)
+        versions[new.version] = new
+        if not is_in_order:
+            self.subjects[new.subject] = dict(sorted(versions.items()))
+        uses = self._ids.setdefault(context, {}).setdefault(new.id, {})
+        if not uses:
+            self._guids.setdefault(new.guid(), []).append((context, new.id))
+        uses.setdefault(new.subject, []).append(new)
+        for each in new.references or ():
+            target = (within(context, each.subject), each.version)
+            self._referrers.setdefault(target, set()).add((new.subject, new.version))
+        self._count(context, new.id)
+
+    def _put(self, new: Version) -> None:
+        """Replaces a version by one with the same content."""
+        self.subjects[new.subject][new.version] = new
+        versions = self.uses(context_of(new.subject), new.id)[new.subject]
+        versions[:] = [new if each.version == new.version else each for each in versions]
+
+    def _remove(self, old: Version | None) -> None:
+        if old is None:
+            return
+        context = context_of(old.subject)
+        del self.subjects[old.subject][old.version]
+        _drop_if_empty(self.subjects, old.subject)
+        uses = self._ids[context][old.id]
+        uses[old.subject].remove(old)
+        _drop_if_empty(uses, old.subject)
+        if not uses:
+            self._guids[old.guid()].remove((context, old.id))
+            _drop_if_empty(self._guids, old.guid())
+            del self._ids[context][old.id]
+            _drop_if_empty(self._ids, context)
+        for target in {(within(context, each.subject), each.version) for each in old.references or ()}:
+            self._referrers[target].remove((old.subject, old.version))
+            _drop_if_empty(self._referrers, target)
+        self.parser.forget(old)
+
+    def _count(self, context: str, id: int) -> None:
+        self.highest_ids[context] = max(self.highest_ids.get(context, 0), id)
+
+
+def _as_version_of(known: Version, new: Version) -> Version:
+    """Returns `new` with the content that its id has already. All versions of an id then share one text."""
+    return replace(known, subject=new.subject, version=new.version, deleted=new.deleted)
+
+
+def _drop_if_empty(index: dict[Any, Any], key: object) -> None:
+    if not index[key]:
+        del index[key]

@@ -1,0 +1,77 @@
+"""Names of subjects. `:.team:orders` is the subject `orders` in the context `.team`; a plain name is in `.`.
+
+A scope is a subject, a whole context (`:.team:`), or the default context (the empty text). Settings have a scope.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from gateway.http.api import ApiError
+from gateway.registry.state.errors import INVALID_SUBJECT
+
+DEFAULT_CONTEXT: Final = "."
+ALL_CONTEXTS: Final = ":*:"
+ABOVE_CONTEXTS: Final = ":.__GLOBAL:"
+"""The scope whose settings hold in every context."""
+NAME_CHARACTERS_MAX: Final = 4096
+_RESERVED: Final = ("__GLOBAL", "__EMPTY")
+_CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
+
+
+def split(subject: str) -> tuple[str, str]:
+    """Returns the context, and the name in it."""
+    if not subject.startswith(":."):
+        return DEFAULT_CONTEXT, subject
+    context, _, name = subject[1:].partition(":")
+    return context, name
+
+
+def context_of(subject: str) -> str:
+    return split(subject)[0]
+
+
+def joined(context: str, name: str = "") -> str:
+    return name if context == DEFAULT_CONTEXT else f":{context}:{name}"
+
+
+def within(context: str, subject: str) -> str:
+    """Returns the one spelling of a subject. It is in `context` unless it names a context itself."""
+    if subject.startswith(ALL_CONTEXTS):
+        return subject
+    return joined(*split(subject)) if subject.startswith(":.") else joined(context, subject)
+
+
+def context_named(text: str) -> str:
+    """Returns the context that a path spells as `team`, `.team` or `:.team:`."""
+    name = text.removeprefix(":").removesuffix(":")
+    if ":" in name:
+        raise ApiError(400, f"Context name '{name}' cannot contain a colon")
+    return name if name.startswith(".") else f".{name}"
+
+
+def scopes_of(scope: str) -> list[str]:
+    """Returns the scopes whose settings hold in this one, the narrowest first."""
+    return list(dict.fromkeys((scope, joined(context_of(scope)), ABOVE_CONTEXTS)))
+
+
+def check_scope(scope: str) -> None:
+    """Raises ApiError for a name that cannot get settings."""
+    if len(scope) > NAME_CHARACTERS_MAX:
+        raise ApiError(INVALID_SUBJECT, f"The name of a subject can have {NAME_CHARACTERS_MAX} characters")
+    if _CONTROL.search(scope):
+        raise _invalid(scope, "it has a control character")
+    if split(scope)[1] in _RESERVED or scope.startswith(ALL_CONTEXTS):
+        raise _invalid(scope, "the name is reserved")
+
+
+def check_subject(subject: str) -> None:
+    """Raises ApiError for a name that cannot get schemas."""
+    check_scope(subject)
+    if subject.startswith(ABOVE_CONTEXTS) or not split(subject)[1]:
+        raise _invalid(subject, "it stands for a whole context")
+
+
+def _invalid(subject: str, why: str) -> ApiError:
+    return ApiError(INVALID_SUBJECT, f"The specified subject {subject!r} is not valid: {why}")
