@@ -113,6 +113,10 @@ class Client:
             connection.close()
         self._connections.clear()
 
+    def adopt(self, settings: Settings) -> None:
+        """Takes the login of other settings for new connections. Any thread may call it."""
+        self._settings = self._settings._replace(security=settings.security)
+
     @property
     def request_timeout_ms(self) -> int:
         """The timeout that a node is told in requests that have one."""
@@ -234,6 +238,11 @@ class Client:
             self._view = self._controllers() if self.of_controllers else self._brokers()
             self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
         return self._view
+
+    def fresh_view(self) -> ClusterView:
+        """Asks again, and returns the same as `view`."""
+        self._view = None
+        return self.view()
 
     def learn(self, response: MetadataResponse) -> ClusterView:
         """Takes what a broker has just said of the cluster for what is so, and returns it."""

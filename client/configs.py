@@ -62,7 +62,12 @@ def _names(resource: Resource) -> dict[str, str]:
 
 
 def alter_configs(
-    client: Client, resource: Resource, changes: Mapping[str, str], deletions: Iterable[str] = ()
+    client: Client,
+    resource: Resource,
+    changes: Mapping[str, str],
+    deletions: Iterable[str] = (),
+    *,
+    validate_only: bool = False,
 ) -> None:
     """Sets some settings, and sets others back to their defaults. All others stay."""
     from protocol.messages.incremental_alter_configs import (
@@ -76,7 +81,7 @@ def alter_configs(
     altered = IncrementalAlterConfigsRequest.AlterConfigsResource(
         resource_type=resource.type, resource_name=resource.name, configs=configs
     )
-    request = IncrementalAlterConfigsRequest(resources=[altered])
+    request = IncrementalAlterConfigsRequest(resources=[altered], validate_only=validate_only)
     # A controller changes the settings of any broker, also of one that is away.
     owner = CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
 

@@ -64,6 +64,7 @@ class Group(NamedTuple):
 class Position(NamedTuple):
     offset: int
     leader_epoch: int
+    metadata: str = ""
 
 
 def list_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
@@ -152,8 +153,8 @@ def _described_as_classic(client: Client, coordinator: Node, group: str) -> Grou
             each.group_instance_id,
             each.client_id,
             each.client_host,
-            _assigned(each.member_assignment),
-            subscribed=_subscribed(each.member_metadata),
+            assigned_in(each.member_assignment),
+            subscribed=subscribed_in(each.member_metadata),
         )
         for each in found.members
     ]
@@ -161,7 +162,7 @@ def _described_as_classic(client: Client, coordinator: Node, group: str) -> Grou
     return Group(group, found.group_state, found.protocol_data, coordinator, members, is_simple=is_simple)
 
 
-def _assigned(assignment: bytes) -> list[TopicPartition]:
+def assigned_in(assignment: bytes) -> list[TopicPartition]:
     """Returns what the leader of a classic group has assigned to a member; nothing where that cannot be read."""
     try:
         found, _ = decode_versioned(ConsumerProtocolAssignment, assignment, allow_newer=True)
@@ -170,7 +171,7 @@ def _assigned(assignment: bytes) -> list[TopicPartition]:
     return [TopicPartition(each.topic, part) for each in found.assigned_partitions for part in each.partitions]
 
 
-def _subscribed(metadata: bytes) -> list[str]:
+def subscribed_in(metadata: bytes) -> list[str]:
     """Returns the topics that a member of a classic group has asked for; none where that cannot be read."""
     try:
         found, _ = decode_versioned(ConsumerProtocolSubscription, metadata, allow_newer=True)
@@ -198,24 +199,36 @@ def committed(client: Client, group: str) -> dict[TopicPartition, Position]:
             for each in topic.partitions:
                 check(each.error_code, operation="describe", topic=topic.name, group=group)
                 if each.committed_offset >= 0:
-                    position = Position(each.committed_offset, each.committed_leader_epoch)
+                    position = Position(each.committed_offset, each.committed_leader_epoch, each.metadata or "")
                     found[TopicPartition(topic.name, each.partition_index)] = position
         return found
 
     return client.retry(attempt)
 
 
-def commit(client: Client, group: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Stores positions for a group, which must have no members."""
+def commit(
+    client: Client,
+    group: str,
+    offsets: Mapping[TopicPartition, int],
+    member: tuple[str, int] = ("", -1),
+    metadata: Mapping[TopicPartition, str] | None = None,
+) -> None:
+    """Stores positions for a group. `member` is an id and a generation; without one the group must have no members."""
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
     for (topic, partition), offset in offsets.items():
         entry = topics.setdefault(topic, OffsetCommitRequest.OffsetCommitRequestTopic(name=topic))
         entry.partitions.append(
-            OffsetCommitRequest.OffsetCommitRequestPartition(partition_index=partition, committed_offset=offset)
+            OffsetCommitRequest.OffsetCommitRequestPartition(
+                partition_index=partition,
+                committed_offset=offset,
+                committed_metadata=(metadata or {}).get(TopicPartition(topic, partition), ""),
+            )
         )
-    request = OffsetCommitRequest(group_id=group, topics=list(topics.values()))
+    request = OffsetCommitRequest(
+        group_id=group, member_id=member[0], generation_id_or_member_epoch=member[1], topics=list(topics.values())
+    )
 
     def attempt() -> None:
         coordinator = client.coordinator(group, is_new=True)

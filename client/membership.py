@@ -1,4 +1,4 @@
-"""One static member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
+"""One member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
 
 A static member takes the place of a predecessor with its instance id at once, even if that one was killed.
 Each method is one attempt, and raises ClientError. The caller decides when to try again.
@@ -25,7 +25,8 @@ class Application(NamedTuple):
     """The fields with which a member joins."""
 
     group: str
-    instance_id: str
+    instance_id: str | None
+    """None for a member that is not static."""
     protocol_type: str
     protocol: str
     metadata: bytes
@@ -40,7 +41,9 @@ class Membership:
         self._client = client
         self._patient = patient
         self._coordinator: Node | None = None
-        self._generation = -1
+        self.generation = -1
+        self.protocol = application.protocol
+        """The group has chosen it for this generation."""
         self.member_id = ""
         """It is empty while the coordinator does not know this member."""
 
@@ -59,9 +62,13 @@ class Membership:
         own = self._application.instance_id
         return [each.member_metadata for each in found.members if each.group_instance_id != own]
 
-    def join(self) -> dict[str, bytes]:
-        """Returns the metadata of all members by their ids, if this member has to assign. Else it returns nothing."""
+    def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
+        """Returns the metadata of all members by their ids, if this member has to assign. Else it returns nothing.
+
+        `protocols` replace the application's protocol and metadata."""
         own = self._application
+        make = JoinGroupRequest.JoinGroupRequestProtocol
+        offered = protocols or {own.protocol: own.metadata}
         request = JoinGroupRequest(
             group_id=own.group,
             session_timeout_ms=own.session_timeout_ms,
@@ -69,10 +76,15 @@ class Membership:
             member_id=self.member_id,
             group_instance_id=own.instance_id,
             protocol_type=own.protocol_type,
-            protocols=[JoinGroupRequest.JoinGroupRequestProtocol(name=own.protocol, metadata=own.metadata)],
+            protocols=[make(name=name, metadata=data) for name, data in offered.items()],
         )
         joined = self._ask(self._patient, request, JoinGroupResponse)
-        self.member_id, self._generation = joined.member_id, joined.generation_id
+        if joined.error_code:
+            self.member_id = request.member_id = joined.member_id
+            joined = self._ask(self._patient, request, JoinGroupResponse)
+            check(joined.error_code)
+        self.protocol = joined.protocol_name or own.protocol
+        self.member_id, self.generation = joined.member_id, joined.generation_id
         return {} if joined.skip_assignment else {each.member_id: each.metadata for each in joined.members}
 
     def sync(self, assignments: Mapping[str, bytes]) -> bytes:
@@ -81,11 +93,11 @@ class Membership:
         make = SyncGroupRequest.SyncGroupRequestAssignment
         request = SyncGroupRequest(
             group_id=own.group,
-            generation_id=self._generation,
+            generation_id=self.generation,
             member_id=self.member_id,
             group_instance_id=own.instance_id,
             protocol_type=own.protocol_type,
-            protocol_name=own.protocol,
+            protocol_name=self.protocol,
             assignments=[make(member_id=member, assignment=data) for member, data in assignments.items()],
         )
         return self._ask(self._patient, request, SyncGroupResponse).assignment
@@ -94,7 +106,7 @@ class Membership:
         own = self._application
         request = HeartbeatRequest(
             group_id=own.group,
-            generation_id=self._generation,
+            generation_id=self.generation,
             member_id=self.member_id,
             group_instance_id=own.instance_id,
         )
@@ -116,7 +128,8 @@ class Membership:
             response = client.ask_at(self._coordinator.address, request, answer)
             if response.error_code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
                 self.member_id = ""
-            check(response.error_code, operation="read", group=group)
+            if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:  # A new member first gets its id (KIP-394).
+                check(response.error_code, operation="read", group=group)
         except ClientError:
             self._coordinator = None
             raise

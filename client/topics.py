@@ -190,7 +190,8 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
             creates = True
 
 
-def create_topic(client: Client, topic: NewTopic) -> None:
+def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False) -> tuple[int, int]:
+    """Returns the topic's numbers of partitions and of replicas; -1 where the user may not see its settings."""
     from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 
     creatable = CreateTopicsRequest.CreatableTopic(
@@ -205,13 +206,14 @@ def create_topic(client: Client, topic: NewTopic) -> None:
             CreateTopicsRequest.CreatableTopicConfig(name=name, value=value) for name, value in topic.configs.items()
         ],
     )
-    request = CreateTopicsRequest(topics=[creatable], timeout_ms=client.request_timeout_ms)
+    request = CreateTopicsRequest(topics=[creatable], timeout_ms=client.request_timeout_ms, validate_only=validate_only)
 
-    def attempt() -> None:
-        for result in client.ask(request, CreateTopicsResponse, CONTROLLER).topics:
-            check(result.error_code, result.error_message, "create", topic=result.name)
+    def attempt() -> tuple[int, int]:
+        (result,) = client.ask(request, CreateTopicsResponse, CONTROLLER).topics
+        check(result.error_code, result.error_message, "create", topic=result.name)
+        return result.num_partitions, result.replication_factor
 
-    client.retry(attempt)
+    return client.retry(attempt)
 
 
 def add_partitions(

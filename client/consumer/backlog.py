@@ -1,0 +1,164 @@
+"""The partitions of a consumer: its position in each, and the records that were fetched beyond it.
+
+A look at records moves no position. `advance` does, once the caller has delivered them. So a commit never covers a
+record that was only fetched, and a caller that gives up a look loses nothing. Counterparts: SubscriptionState,
+FetchBuffer, FetchCollector.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final, Generic, TypeVar
+
+from client.errors import ClientError, Refused
+from client.fetched import Fetched, batches_of, next_offset
+from client.reader import Reader
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+
+T = TypeVar("T")
+
+RECORDS_MAX: Final = 10_000
+"""A look has no more records than this, however small they are."""
+OVERHEAD_BYTES: Final = 2 << 20
+"""Headers and aborted records are in no look. A look still ends once it holds back so much of them."""
+
+
+class _Place:
+    def __init__(self, offset: int) -> None:
+        self.offset = offset
+        """The next one to deliver; EARLIEST or LATEST until a leader has answered."""
+        self.fetched: list[Fetched] = []
+        self.is_paused = True
+        """Whether the reader leaves the partition alone. The next look resumes it once `fetched` is used up."""
+
+
+class Look(Generic[T]):
+    """Records that the caller has seen, and not yet delivered."""
+
+    def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
+        """`convert` raises ClientError for a record that it cannot take. The partition then stays before it."""
+        self.items: list[T] = []
+        self.size = 0
+        """Of keys and values."""
+        self.is_full = False
+        self.failure: ClientError | None = None
+        """The reason why a partition cannot go on. The others can."""
+        self.ends: dict[TopicPartition, tuple[_Place, int]] = {}
+        self._convert = convert
+        self._max_bytes = max_bytes
+        self._fetched_bytes = 0
+
+    def discard(self) -> None:
+        self.items, self.size, self.ends, self.failure, self.is_full = [], 0, {}, None, False
+
+    def add(self, partition: TopicPartition, place: _Place, fetched: Fetched) -> None:
+        """Raises ClientError or DecodeError."""
+        start = max(place.offset, fetched.start)
+        for batch in batches_of(fetched):
+            for record in batch.records() if batch.next_offset > start else ():
+                if record.offset < start:
+                    continue
+                size = self.size + len(record.key or b"") + len(record.value or b"")
+                if self.items and (size > self._max_bytes or len(self.items) >= RECORDS_MAX):
+                    self.is_full = True
+                    return
+                self.items.append(self._convert(partition, record))
+                self.size = size
+                self.ends[partition] = (place, record.offset + 1)
+        self.ends[partition] = (place, next_offset(fetched))  # Markers and aborted records count as read.
+        self._fetched_bytes += len(fetched.data)
+        self.is_full = self._fetched_bytes > self._max_bytes + OVERHEAD_BYTES
+
+
+class Backlog:
+    def __init__(self, reader: Reader, reset: int | None) -> None:
+        """A partition whose position has left the log goes on at `reset`: EARLIEST or LATEST. With None it fails."""
+        self._reader = reader
+        self._reset = reset
+        self._places: dict[TopicPartition, _Place] = {}
+        """The partitions that were served last come last."""
+
+    def positions(self) -> dict[TopicPartition, int]:
+        return {partition: place.offset for partition, place in self._places.items()}
+
+    def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """Adds partitions, or moves their positions. Earlier looks no longer count for them."""
+        for partition, offset in offsets.items():
+            self._reader.drop(partition)
+            self._places[partition] = _Place(offset)
+
+    def drop(self, partition: TopicPartition) -> None:
+        self._reader.drop(partition)
+        del self._places[partition]
+
+    def begin(self, look: Look[T]) -> None:
+        """Fills a look with the records that are here."""
+        for partition, place in self._places.items():
+            if place.is_paused and not place.fetched:
+                place.is_paused = False
+                self._reader.add({partition: place.offset})
+            for fetched in place.fetched:
+                if not self._show(look, place, fetched):
+                    break
+
+    def fetch(self, look: Look[T], timeout_s: float) -> bool:
+        """Adds the next answers of brokers to a look. Returns whether there were any. Raises ClientError."""
+        answers = self._reader.read(timeout_s)
+        for fetched in answers:
+            place = self._places[fetched.partition]
+            if fetched.error_code:
+                self._refused(look, place, fetched)
+                continue
+            if place.offset < 0:
+                place.offset = fetched.start
+            if fetched.data:
+                place.fetched.append(fetched)
+                self._show(look, place, fetched)
+        return bool(answers)
+
+    def advance(self, look: Look[T]) -> None:
+        """Moves the positions behind the records of a look."""
+        for partition, (place, offset) in look.ends.items():
+            if self._places.get(partition) is place:
+                place.offset = offset
+                place.fetched = [each for each in place.fetched if not _ends_by(each, offset)]
+                self._places[partition] = self._places.pop(partition)
+
+    def _show(self, look: Look[T], place: _Place, fetched: Fetched) -> bool:
+        """Returns whether later records of the partition may follow in this look."""
+        try:
+            if not look.is_full:
+                look.add(fetched.partition, place, fetched)
+        except (ClientError, DecodeError) as error:
+            look.failure = error if isinstance(error, ClientError) else ClientError(f"{fetched.partition}: {error}")
+            self._pause(fetched.partition, place)
+            return False
+        return not look.is_full
+
+    def _refused(self, look: Look[T], place: _Place, fetched: Fetched) -> None:
+        partition, code = fetched.partition, fetched.error_code
+        if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            return  # The topic may come.
+        if code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None and not place.fetched:
+            self.seek({partition: self._reset})
+            self._places[partition].is_paused = False
+            self._reader.add({partition: self._reset})
+            return
+        self._pause(partition, place)
+        if not place.fetched:
+            is_outside = code == ErrorCode.OFFSET_OUT_OF_RANGE
+            text = f"Offset {fetched.start} is not in the log of {partition}: seek to another" if is_outside else None
+            look.failure = Refused(code, text, "read", topic=partition.topic)
+
+    def _pause(self, partition: TopicPartition, place: _Place) -> None:
+        place.is_paused = True
+        self._reader.drop(partition)
+
+
+def _ends_by(fetched: Fetched, offset: int) -> bool:
+    try:
+        return next_offset(fetched) <= offset
+    except DecodeError:
+        return False

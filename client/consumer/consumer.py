@@ -1,0 +1,328 @@
+"""A consumer that subscribes or is assigned, looks at records, and commits. It serves one thread.
+
+That thread calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits automatically.
+A partition that stays with the member through a rebalance keeps its position. Counterpart: ClassicKafkaConsumer.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple, TypeVar
+
+from client.addresses import Address
+from client.client import Client
+from client.consumer.backlog import Backlog, Look
+from client.consumer.subscription import Subscription
+from client.errors import ClientError, Refused, Unreachable
+from client.groups import CONSUMER, Position, commit, committed
+from client.membership import Application, Membership
+from client.offsets import EARLIEST, LATEST, UNKNOWN, list_offsets
+from client.reader import How, Reader
+from client.settings import Settings
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+
+T = TypeVar("T")
+
+FETCH_BYTES: Final = 512 << 10
+"""From each broker at a time. A larger batch still comes whole."""
+FETCH_WAIT_MS: Final = 250
+QUIET_S: Final = 0.05
+"""A look that has records ends once no more have come for so long."""
+TOPICS_S: Final = 5.0
+"""Between two looks for new topics and partitions."""
+PAUSE_S: Final = 1.0
+"""After a failure, and between looks for a topic that is missing."""
+SILENCE_S: Final = 10.0
+"""After so long without any answer from the leaders, an empty look fails with the cause."""
+REBALANCE_MS: Final = 60_000
+JOIN_S: Final = 305.0
+"""A join waits for the slowest member, and Java's may take five minutes."""
+JOINS_MAX: Final = 20
+_PLACES: Final = {"earliest": EARLIEST, "latest": LATEST, "none": None}
+_FENCED: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
+
+
+class ConsumerSettings(NamedTuple):
+    group: str
+    auto_offset_reset: str = "latest"
+    auto_commit_s: float | None = 5.0
+    """None turns automatic commits off."""
+    reads_committed: bool = False
+    session_timeout_ms: int = 45_000
+    heartbeat_s: float = 1.0
+
+
+class IllegalState(ClientError):
+    """The call does not fit the consumer's subscription or assignment."""
+
+
+class Consumer:
+    """Its calls raise ClientError, except `maintain` and `close`."""
+
+    def __init__(
+        self,
+        addresses: Sequence[Address],
+        of_client: Settings,
+        settings: ConsumerSettings,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._client = client = Client(addresses, of_client)
+        self._patient = Client(addresses, of_client._replace(request_timeout_s=JOIN_S))
+        self._settings = settings
+        self._clock = clock
+        how = How(FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed)
+        self._reader = Reader(client, how, self._hear, clock)
+        self._backlog = Backlog(self._reader, _PLACES[settings.auto_offset_reset])
+        self._membership = self._new_membership()
+        self._subscription: Subscription | None = None
+        self._must_join = False
+        self._assigned: list[TopicPartition] = []
+        self._committed: dict[TopicPartition, int] = {}
+        """The positions at the last commit of all of them."""
+        self._due = {"pause": 0.0, "heartbeat": 0.0, "topics": 0.0, "commit": 0.0}
+        self._silence: tuple[float, str] | None = None
+        """Since when the leaders do not answer, and the last cause."""
+        self.trouble: ClientError | None = None
+        """The reason why the last `maintain` failed."""
+
+    def adopt(self, of_client: Settings) -> None:
+        """Takes another login for new connections. Any thread may call it."""
+        self._client.adopt(of_client)
+        self._patient.adopt(of_client)
+
+    def subscription(self) -> list[str]:
+        return [] if self._subscription is None else self._subscription.topics
+
+    def assignment(self) -> list[TopicPartition]:
+        return self._assigned
+
+    def subscribe(self, topics: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
+        """Replaces the subscription. The next `maintain` joins the group."""
+        if self._subscription is None and self._assigned:
+            raise IllegalState("The consumer has assigned partitions, and cannot subscribe as well")
+        if not topics and matches is None:
+            self.unsubscribe()
+            return
+        self._subscription, self._must_join = Subscription(self._client, topics, matches), True
+        self._due["pause"] = 0.0
+
+    def assign(self, partitions: Collection[TopicPartition]) -> None:
+        """Replaces the assignment of a consumer without a subscription."""
+        if self._subscription is not None:
+            raise IllegalState("The consumer has a subscription, and cannot be assigned partitions as well")
+        self._commit_automatically()
+        self._own(partitions)
+        self._due["pause"] = 0.0
+
+    def unsubscribe(self) -> None:
+        """Ends the subscription or the assignment."""
+        self._commit_automatically()
+        self._subscription, self._must_join, self.trouble = None, False, None
+        self._own(())
+        membership, self._membership = self._membership, self._new_membership()
+        if membership.member_id:
+            with suppress(ClientError):  # The session ends by itself.
+                membership.leave(self._client)
+
+    def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
+        """Moves positions to offsets, and to times in milliseconds, EARLIEST or LATEST."""
+        for partition in sorted({*offsets, *times} - {*self._assigned}):
+            raise self.trouble or IllegalState(f"No current assignment for partition {partition}")
+        found = {partition: each.offset for partition, each in list_offsets(self._client, times).items()}
+        late = dict.fromkeys((partition for partition, offset in found.items() if offset == UNKNOWN), LATEST)
+        found |= {partition: each.offset for partition, each in list_offsets(self._client, late).items()}
+        for partition in times.keys() - found.keys():
+            if times[partition] >= 0:
+                raise Unreachable(f"The partition {partition} has no leader to ask for its offsets")
+        self._backlog.seek({**offsets, **times, **found})
+        self._due["pause"] = 0.0
+
+    def look(
+        self, convert: Callable[[TopicPartition, Record], T], timeout_s: float, min_bytes: int, max_bytes: int
+    ) -> Look[T]:
+        """Returns the next records, and leaves the positions before them. See `Look`.
+
+        It waits for `min_bytes`. Without them it waits for the first record, and then while more keep coming."""
+        if self._subscription is None and not self._assigned:
+            raise IllegalState("Consumer is not subscribed to any topics or assigned any partitions")
+        deadline = self._clock() + timeout_s
+        while True:
+            look = Look(convert, max_bytes)
+            if self.trouble is None or isinstance(self.trouble, Unreachable):
+                self._fill(look, deadline, min_bytes)
+            if look.items or look.is_full:
+                return look
+            if failure := look.failure or self.trouble or self._long_silence():
+                raise failure
+            if self._clock() >= deadline:
+                return look
+
+    def advance(self, look: Look[T]) -> None:
+        """Takes the records of a look as delivered."""
+        self._backlog.advance(look)
+
+    def commit(
+        self, offsets: Mapping[TopicPartition, int] | None = None, metadata: Mapping[TopicPartition, str] | None = None
+    ) -> None:
+        """Commits these offsets, or else the positions."""
+        positions = self._positions()
+        member = self._membership.member_id, self._membership.generation
+        try:
+            commit(self._client, self._settings.group, positions if offsets is None else offsets, member, metadata)
+        except Refused as error:
+            if error.code not in _FENCED:
+                raise
+            self._due["heartbeat"] = 0.0
+            cause = "has other members" if self._subscription is None else "is rebalancing: read, and commit again"
+            raise IllegalState(f"Nothing was committed, because the group {cause}") from None
+        if offsets is None:
+            self._committed = positions
+
+    def committed(self) -> dict[TopicPartition, Position]:
+        return committed(self._client, self._settings.group)
+
+    def maintain(self) -> float:
+        """Does the work that is due, and returns the seconds until there is more."""
+        if self._clock() >= self._due["pause"]:
+            try:
+                self._maintain()
+                self.trouble = None
+            except ClientError as error:
+                self.trouble = error
+                self._due["pause"] = self._clock() + PAUSE_S
+        return max(self._next_due() - self._clock(), 0.0)
+
+    def close(self) -> None:
+        self.unsubscribe()
+        self._reader.close()
+        self._client.close()
+
+    def _new_membership(self) -> Membership:
+        session_ms = self._settings.session_timeout_ms
+        application = Application(self._settings.group, None, CONSUMER, "", b"", session_ms, REBALANCE_MS)
+        return Membership(application, self._client, self._patient)
+
+    def _next_due(self) -> float:
+        due = self._due
+        if self.trouble is not None or self._must_join:
+            return due["pause"]
+        of_group = math.inf if self._subscription is None else min(due["heartbeat"], due["topics"])
+        return min(of_group, math.inf if self._settings.auto_commit_s is None else max(due["commit"], due["pause"]))
+
+    def _maintain(self) -> None:
+        subscription = self._subscription
+        if subscription is not None and not self._must_join:
+            if self._is_due("heartbeat", self._settings.heartbeat_s):
+                self._heartbeat()
+            if self._is_due("topics", PAUSE_S if subscription.lacks_topics else TOPICS_S) or self.trouble:
+                self._must_join |= subscription.has_changed()
+        if subscription is not None and self._must_join:
+            self._join(subscription)
+        self._find_positions()
+        interval_s = self._settings.auto_commit_s
+        if interval_s is not None and self._is_due("commit", max(interval_s, QUIET_S)):
+            self._commit_automatically()
+
+    def _is_due(self, work: str, interval_s: float) -> bool:
+        if self._clock() < self._due[work]:
+            return False
+        self._due[work] = self._clock() + interval_s
+        return True
+
+    def _heartbeat(self) -> None:
+        try:
+            self._client.retry(self._membership.heartbeat)
+        except Refused as error:
+            if error.code not in _FENCED:
+                raise
+            self._must_join = True
+            if error.code != ErrorCode.REBALANCE_IN_PROGRESS:
+                self._own(())
+
+    def _join(self, subscription: Subscription) -> None:
+        self._commit_automatically()
+        member_id, generation = self._membership.member_id, self._membership.generation
+        with self._patient:
+            partitions = self._joined(subscription)
+        if self._membership.member_id != member_id or self._membership.generation > generation + 1:
+            self._own(())  # Another member may have read them in between.
+        self._own(partitions)
+        self._must_join = False
+
+    def _joined(self, subscription: Subscription) -> list[TopicPartition]:
+        """`Client.retry` cannot do this: one attempt may take longer than it allows for all."""
+        failures = 0
+        while True:
+            try:
+                return subscription.join(self._membership)
+            except (Unreachable, Refused) as error:
+                failures += 1
+                is_passing = not isinstance(error, Refused) or error.is_passing or error.code in _FENCED
+                # An error with a cause of this kind has been retried already.
+                if not is_passing or failures >= JOINS_MAX or isinstance(error.__cause__, ClientError):
+                    raise
+            time.sleep(QUIET_S * failures)
+
+    def _own(self, partitions: Collection[TopicPartition]) -> None:
+        self._assigned = sorted(set(partitions))
+        for partition in self._backlog.positions().keys() - self._assigned:
+            self._backlog.drop(partition)
+            self._committed.pop(partition, None)
+
+    def _find_positions(self) -> None:
+        """Starts new partitions at the group's offsets, or else as `auto_offset_reset` says."""
+        new = set(self._assigned) - self._backlog.positions().keys()
+        if not new:
+            return
+        stored = {each: position.offset for each, position in self.committed().items()}
+        self._backlog.seek({each: stored[each] for each in new & stored.keys()})
+        self._committed |= {each: stored[each] for each in new & stored.keys()}
+        self.seek({}, {each: self._reset_of(each) for each in new - stored.keys()})
+
+    def _reset_of(self, partition: TopicPartition) -> int:
+        if self._subscription is not None and self._subscription.is_newer(partition):
+            return EARLIEST  # All its records were written after the subscription.
+        place = _PLACES[self._settings.auto_offset_reset]
+        if place is None:
+            raise IllegalState(f"The group has no offset for {partition}, and auto.offset.reset is none: seek to one")
+        return place
+
+    def _positions(self) -> dict[TopicPartition, int]:
+        return {partition: offset for partition, offset in self._backlog.positions().items() if offset >= 0}
+
+    def _commit_automatically(self) -> None:
+        """After a failure the records are delivered again, or a later commit covers them."""
+        if self._settings.auto_commit_s is not None and self._positions() != self._committed:
+            with suppress(ClientError):
+                self.commit()
+
+    def _fill(self, look: Look[T], deadline: float, min_bytes: int) -> None:
+        """Ends early if the partitions change meanwhile."""
+        self._backlog.begin(look)
+        partitions = self._backlog.positions().keys()
+        end, count = deadline, 0
+        while not look.is_full and not 0 < min_bytes <= look.size:
+            if min_bytes <= 0 and (len(look.items) > count or (look.failure and end == deadline)):
+                end, count = min(deadline, self._clock() + QUIET_S), len(look.items)
+            if self._backlog.fetch(look, max(min(end, self._next_due()) - self._clock(), 0.0)):
+                self._silence = None
+            if self._clock() >= (end if len(look.items) == count else deadline):
+                return
+            generation = self._membership.generation
+            self.maintain()
+            if self._membership.generation != generation or self._backlog.positions().keys() != partitions:
+                look.discard()
+                return
+
+    def _hear(self, cause: str) -> None:
+        self._silence = (self._clock() if self._silence is None else self._silence[0], cause)
+
+    def _long_silence(self) -> Unreachable | None:
+        if self._silence is None or self._clock() - self._silence[0] < SILENCE_S:
+            return None
+        return Unreachable(self._silence[1])

@@ -1,0 +1,83 @@
+"""The topics that a member wants, and its part in the consumer protocol. Counterpart: ConsumerCoordinator."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from itertools import groupby
+
+from client.client import Client
+from client.consumer.assignors import ASSIGNORS
+from client.errors import check
+from client.groups import assigned_in, subscribed_in
+from client.membership import Membership
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.versioned import encode_versioned
+
+
+class Subscription:
+    def __init__(self, client: Client, names: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
+        """It has either names, or a pattern that `matches` names."""
+        self._client = client
+        self._matches = matches
+        self.topics = sorted(set(names))
+        """With a pattern, the topics that matched at the last look."""
+        self._of_others: set[str] = set()
+        """The leader of the group also watches the topics of the other members."""
+        self._counts: dict[str, int] = {}
+        self._first_counts: dict[str, int] | None = None
+
+    @property
+    def lacks_topics(self) -> bool:
+        return not self.topics or any(topic not in self._counts for topic in self.topics)
+
+    def is_newer(self, partition: TopicPartition) -> bool:
+        """Returns whether the partition was created after the subscription."""
+        return self._first_counts is not None and partition.partition >= self._first_counts.get(partition.topic, 0)
+
+    def has_changed(self) -> bool:
+        """Looks at the topics, and returns whether the group must assign them again. Raises ClientError."""
+        before, self._counts = self._counts, self._client.retry(self._asked)
+        if self._first_counts is None:
+            self._first_counts = self._counts
+        return before != self._counts
+
+    def join(self, membership: Membership) -> list[TopicPartition]:
+        """Returns this member's partitions in the next generation. Raises ClientError."""
+        self._of_others = set()
+        self.has_changed()
+        metadata = encode_versioned(ConsumerProtocolSubscription(topics=self.topics), 0)
+        members = membership.join(dict.fromkeys(ASSIGNORS, metadata))
+        return assigned_in(membership.sync(self._assign(membership.protocol, members) if members else {}))
+
+    def _assign(self, assignor: str, members: Mapping[str, bytes]) -> dict[str, bytes]:
+        subscriptions = {member: set(subscribed_in(metadata)) for member, metadata in members.items()}
+        self._of_others = set().union(*subscriptions.values())
+        own = self.topics
+        self.has_changed()
+        shares = ASSIGNORS[assignor](subscriptions, self._counts)
+        if self.topics != own:
+            self._counts = {}  # A topic has just begun to match, so the next look starts another round.
+        return {member: _assignment(share) for member, share in shares.items()}
+
+    def _asked(self) -> dict[str, int]:
+        named = [MetadataRequest.MetadataRequestTopic(name=name) for name in {*self.topics, *self._of_others}]
+        request = MetadataRequest(topics=named if self._matches is None else None, allow_auto_topic_creation=False)
+        found = {each.name or "": each for each in self._client.ask(request, MetadataResponse).topics}
+        if self._matches is not None:
+            self.topics = sorted(name for name, each in found.items() if not each.is_internal and self._matches(name))
+        for name in found.keys() & self.topics:
+            if found[name].error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                check(found[name].error_code, operation="read", topic=name)
+        watched = found.keys() & {*self.topics, *self._of_others}
+        return {name: len(found[name].partitions) for name in watched if found[name].partitions}
+
+
+def _assignment(share: list[TopicPartition]) -> bytes:
+    topics = [
+        ConsumerProtocolAssignment.TopicPartition(topic=topic, partitions=[each.partition for each in partitions])
+        for topic, partitions in groupby(sorted(share), lambda each: each.topic)
+    ]
+    return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=topics), 0)

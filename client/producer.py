@@ -1,0 +1,259 @@
+"""An idempotent producer for callers that have many records at once and wait for their offsets.
+
+It sends one batch for each partition at a time, with acks=all. It repeats a batch under the same sequence number, so
+the broker stores it once. A `Producer` serves one thread at a time, with any `Client` of its cluster and login.
+Counterparts: KafkaProducer, Sender, TransactionManager.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple, TypeAlias
+
+from client.client import Client
+from client.errors import ClientError, Refused, Unreachable, check
+from client.offsets import leaders
+from client.produce import NAMES_TOPICS, partition_for_key
+from client.topics import partitions_to_write
+from protocol.errors import ErrorCode
+from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from protocol.messages.produce import ProduceRequest, ProduceResponse
+from protocol.records.builder import RecordsBuilder
+from protocol.records.record import Header, increment_sequence
+
+BATCH_BYTES: Final = 256 << 10
+RECORD_OVERHEAD_BYTES: Final = 16
+LEADERS_S: Final = 5.0
+"""For so long the producer relies on a topic's partitions and leaders, unless a broker contradicts them."""
+TOPICS_MAX: Final = 100
+SEQUENCES_MAX: Final = 10_000
+"""With more partitions than this the producer starts again under a new id."""
+_FORGOTTEN: Final = (
+    ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode.UNKNOWN_PRODUCER_ID,
+    ErrorCode.INVALID_PRODUCER_EPOCH,
+)
+"""The broker did not store the batch, because it lost this producer's history: the topic may be a new one."""
+_UNDECIDED: Final = (
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+)
+"""A producer tries again after these, beyond the errors that any client does."""
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+
+
+class NewRecord(NamedTuple):
+    key: bytes | None
+    value: bytes | None
+    partition: int | None = None
+    """None leaves it to the key, as Java's producers do."""
+    headers: Sequence[Header] = ()
+    timestamp: int | None = None
+
+    @property
+    def size(self) -> int:
+        headers = sum(len(name) + len(value or b"") + 2 for name, value in self.headers)
+        return len(self.key or b"") + len(self.value or b"") + headers + RECORD_OVERHEAD_BYTES
+
+
+class Written(NamedTuple):
+    partition: int
+    offset: int
+    timestamp: int
+
+
+Outcome: TypeAlias = Written | ClientError
+
+
+class NoSuchPartition(ClientError):
+    """A record names a partition that its topic does not have."""
+
+
+class _Batch:
+    def __init__(self, indexes: list[int]) -> None:
+        self.indexes = indexes
+        """The places of its records in the caller's list."""
+        self.data: bytes | None = None
+        """Set by the first attempt, and sent unchanged by all others."""
+        self.producer_id = -1
+
+
+class _Call:
+    """The state of one `write`."""
+
+    def __init__(self, topic: str, records: Sequence[NewRecord], now_ms: int) -> None:
+        self.topic = topic
+        self.records = records
+        self.now_ms = now_ms
+        self.outcomes: dict[int, Outcome] = {}
+        self.waiting: dict[int, deque[_Batch]] = {}
+
+    def timestamp(self, index: int) -> int:
+        timestamp = self.records[index].timestamp
+        return self.now_ms if timestamp is None else timestamp
+
+    def take(self, partition: int) -> _Batch:
+        batch = self.waiting[partition].popleft()
+        if not self.waiting[partition]:
+            del self.waiting[partition]
+        return batch
+
+
+class Producer:
+    def __init__(self, compression: int = 0, clock: Callable[[], float] = time.time) -> None:
+        self._compression = compression
+        self._clock = clock
+        self._identity: tuple[int, int] | None = None
+        self._sequences: dict[tuple[str, int], int] = {}
+        self._leaders: dict[str, tuple[float, dict[int, int | None]]] = {}
+
+    def write(self, client: Client, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
+        """Returns the outcome of each record. Records of one partition keep their order.
+
+        A record that fails with Unreachable may be in the log. Raises ClientError if the topic cannot be used."""
+        named = max((each.partition for each in records if each.partition is not None), default=0)
+        if named >= len(self._leaders_of(client, topic)):
+            self._leaders.pop(topic, None)  # The topic may have grown.
+        call = _Call(topic, records, round(self._clock() * 1000))
+        self._distribute(call, self._leaders_of(client, topic))
+        try:
+            while call.waiting:
+                client.retry(lambda: self._send_next(client, call))
+        except ClientError as error:
+            self._identity = None  # The next sequence numbers are unknown.
+            return [call.outcomes.get(index, error) for index in range(len(records))]
+        return [call.outcomes[index] for index in range(len(records))]
+
+    def _leaders_of(self, client: Client, topic: str) -> dict[int, int | None]:
+        since, known = self._leaders.get(topic, (0.0, {}))
+        if not 0 <= self._clock() - since < LEADERS_S:
+            known = client.retry(lambda: _asked_leaders(client, topic))
+            if len(self._leaders) >= TOPICS_MAX:
+                self._leaders.clear()
+            self._leaders[topic] = (self._clock(), known)
+        return known
+
+    def _distribute(self, call: _Call, known: dict[int, int | None]) -> None:
+        sticky = random.choice([number for number, leader in known.items() if leader is not None] or [0])
+        indexes: dict[int, list[int]] = {}
+        for index, record in enumerate(call.records):
+            partition = record.partition
+            if partition is None:
+                partition = sticky if record.key is None else partition_for_key(record.key, len(known))
+            if partition in known:
+                indexes.setdefault(partition, []).append(index)
+            else:
+                problem = f"The topic {call.topic} has no partition {partition}, only 0 to {len(known) - 1}"
+                call.outcomes[index] = NoSuchPartition(problem)
+        call.waiting = {partition: deque(_batches(call.records, each)) for partition, each in indexes.items()}
+
+    def _send_next(self, client: Client, call: _Call) -> None:
+        """Sends the first batch of each partition. Raises the error of any that must be sent again."""
+        by_leader: dict[int | None, list[int]] = {}
+        known = self._leaders_of(client, call.topic)
+        for partition in call.waiting:
+            by_leader.setdefault(known.get(partition), []).append(partition)
+        failure: ClientError | None = None
+        for leader, partitions in by_leader.items():
+            try:
+                if leader is None:
+                    raise Unreachable(f"{call.topic}-{partitions[0]} has no leader at this moment")
+                for answer in self._asked(client, call, leader, partitions):
+                    failure = self._settle(call, answer) or failure
+            except Unreachable as error:
+                failure = error
+        if failure is not None:
+            self._leaders.pop(call.topic, None)
+            raise failure
+
+    def _asked(
+        self, client: Client, call: _Call, leader: int, partitions: list[int]
+    ) -> list[ProduceResponse.PartitionProduceResponse]:
+        if self._identity is None or len(self._sequences) > SEQUENCES_MAX:
+            self._identity, self._sequences = _new_identity(client, call.topic), {}
+        data = [ProduceRequest.PartitionProduceData(index=each, records=self._built(call, each)) for each in partitions]
+        topics = [ProduceRequest.TopicProduceData(name=call.topic, partition_data=data)]
+        request = ProduceRequest(acks=-1, timeout_ms=client.request_timeout_ms, topic_data=topics)
+        return client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS).responses[0].partition_responses
+
+    def _built(self, call: _Call, partition: int) -> bytes:
+        batch = call.waiting[partition][0]
+        if batch.data is None:
+            assert self._identity is not None
+            batch.producer_id, epoch = self._identity
+            builder = RecordsBuilder(
+                compression=self._compression,
+                producer_id=batch.producer_id,
+                producer_epoch=epoch,
+                base_sequence=self._sequences.get((call.topic, partition), 0),
+            )
+            for index in batch.indexes:
+                record = call.records[index]
+                builder.append(call.timestamp(index), record.key, record.value, list(record.headers))
+            batch.data = builder.build()
+        return batch.data
+
+    def _settle(self, call: _Call, answer: ProduceResponse.PartitionProduceResponse) -> ClientError | None:
+        """Takes in the answer for one batch. Returns its error if the batch must be sent again after a pause."""
+        partition, code = answer.index, answer.error_code
+        if not code:
+            self._succeed(call, answer)
+            return None
+        error = Refused(code, answer.error_message, "write", topic=call.topic)
+        batch = call.waiting[partition][0]
+        if code in _FORGOTTEN:
+            self._identity, batch.data = None, None
+        if error.is_passing or code in _UNDECIDED or code in _FORGOTTEN:
+            return Unreachable(str(error))
+        call.take(partition)
+        if code in _TOO_LARGE and (half := len(batch.indexes) // 2):
+            halves = [_Batch(batch.indexes[half:]), _Batch(batch.indexes[:half])]
+            call.waiting.setdefault(partition, deque()).extendleft(halves)
+        else:
+            call.outcomes |= dict.fromkeys(batch.indexes, error)
+        if code == ErrorCode.UNKNOWN_SERVER_ERROR:
+            self._identity = None  # The batch may have used its sequence numbers.
+        return None
+
+    def _succeed(self, call: _Call, answer: ProduceResponse.PartitionProduceResponse) -> None:
+        batch = call.take(answer.index)
+        for offset, index in enumerate(batch.indexes, answer.base_offset):
+            timestamp = call.timestamp(index) if answer.log_append_time_ms < 0 else answer.log_append_time_ms
+            call.outcomes[index] = Written(answer.index, offset, timestamp)
+        if self._identity is not None and self._identity[0] == batch.producer_id:
+            key = (call.topic, answer.index)
+            self._sequences[key] = increment_sequence(self._sequences.get(key, 0), len(batch.indexes))
+
+
+def _batches(records: Sequence[NewRecord], indexes: list[int]) -> Iterator[_Batch]:
+    start = size = 0
+    for end, index in enumerate(indexes):
+        if size and size + records[index].size > BATCH_BYTES:
+            yield _Batch(indexes[start:end])
+            start, size = end, 0
+        size += records[index].size
+    yield _Batch(indexes[start:])
+
+
+def _asked_leaders(client: Client, topic: str) -> dict[int, int | None]:
+    found = leaders(client, [topic], "write")
+    if not found:
+        partitions_to_write(client, topic)  # The cluster may create it.
+        found = leaders(client, [topic], "write")
+    if not found:
+        raise Unreachable(f"The topic {topic} is being created")
+    return {partition.partition: leader for partition, leader in found.items()}
+
+
+def _new_identity(client: Client, topic: str) -> tuple[int, int]:
+    response = client.ask(InitProducerIdRequest(transactional_id=None), InitProducerIdResponse, newest=4)
+    code = response.error_code
+    # Every user gets an id who may write to any topic, so that is the missing right.
+    is_refused = code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+    check(ErrorCode.TOPIC_AUTHORIZATION_FAILED if is_refused else code, operation="write", topic=topic)
+    return response.producer_id, response.producer_epoch
