@@ -136,11 +136,7 @@ class Request:
             self._check_size(int(declared) if declared.isdecimal() else 0)
             pieces: list[bytes] = []
             async for piece in self.pieces():
-                self.held_bytes += len(piece)
-                self._api.held_bytes += len(piece)
-                self._check_size(self.held_bytes)
-                if self._api.held_bytes > HELD_BYTES_MAX:
-                    raise ApiError(503, "Too many large requests are under way: try again in a moment")
+                self.hold(self.held_bytes + len(piece))
                 pieces.append(piece)
             self._body = b"".join(pieces)
         return self._body
@@ -148,6 +144,22 @@ class Request:
     async def json(self, kind: type[T]) -> T:
         """Returns the body as `decoded` does."""
         return decoded(await self.body(), kind)
+
+    def hold(self, size: int) -> None:
+        """Counts the bytes of the body that the handler keeps now. Raises ApiError where they are too many."""
+        self._api.held_bytes += size - self.held_bytes
+        self.held_bytes = size
+        self._check_size(size)
+        if self._api.held_bytes > HELD_BYTES_MAX:
+            raise ApiError(503, "Too many large requests are under way: try again in a moment")
+
+    async def is_abandoned(self) -> bool:
+        """Returns whether the sender has closed the connection. The handler must have read the body."""
+        try:
+            async with asyncio.timeout(0):
+                return bool((await self._receive())["type"] == "http.disconnect")
+        except TimeoutError:
+            return False
 
     def _check_size(self, size: int) -> None:
         if size > self._api.body_bytes_max:

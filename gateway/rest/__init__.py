@@ -1,0 +1,1 @@
+"""The REST proxy, with the interface of Confluent's: `v2/` and `v3/` have the calls. Start at `serving.py`."""

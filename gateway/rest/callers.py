@@ -1,0 +1,163 @@
+"""The user behind a request, with the clients, producers and registry that work under this user's login."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from hashlib import sha256
+from typing import Any, Final, NamedTuple, TypeVar
+
+from starlette.concurrency import run_in_threadpool
+
+from client.client import Client
+from client.producer import NewRecord, Outcome, Producer
+from client.schemas.access import access_of
+from client.schemas.cache import Cache
+from client.schemas.registry import Registry
+from gateway.http.api import ApiError, Request, decoded
+from gateway.http.clients import Clients
+from gateway.http.logins import Logins, Visitor
+from gateway.http.service import Surroundings
+from gateway.http.visitors import Visitors
+from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
+from gateway.rest.settings import ProxySettings
+from gateway.rest.subjects import Subjects
+from protocol.message import EncodeError
+
+T = TypeVar("T")
+
+CALLERS_MAX: Final = 100
+"""So many logins keep their producers and cached schemas. Others start again at their next request."""
+CLUSTER_S: Final = 20.0
+"""A request waits so long for the cluster."""
+CONTACT_S: Final = 10.0
+REGISTRY_S: Final = 10.0
+ADVERTISING: Final = ("advertised.listeners", "host.name")
+OPAQUE: Final = "token"
+"""The name of all visitors whose token names no subject."""
+
+
+class _Kept(NamedTuple):
+    producers: deque[Producer]
+    """The idle ones. There are no more than the clients that a visitor can borrow at once."""
+    subjects: Subjects | None
+
+
+class Caller:
+    def __init__(self, owner: str, visitor: Visitor, kept: _Kept, settings: ProxySettings) -> None:
+        self.owner = owner
+        """The same for all requests of a user, also after a new password or token."""
+        self.visitor = visitor
+        self._kept = kept
+        self._settings = settings
+
+    @property
+    def subjects(self) -> Subjects:
+        """Raises ApiError if the proxy has no registry."""
+        if self._kept.subjects is None:
+            raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
+        return self._kept.subjects
+
+    @contextmanager
+    def client(self) -> Iterator[Client]:
+        """Lends a client with the caller's login. Raises ClientError if none comes free."""
+        with self.visitor.clients.lend() as client:
+            try:
+                yield client
+                return
+            except ApiError as error:
+                refusal = error  # The client is still good, and the pool would close it.
+            except EncodeError as error:
+                refusal = ApiError(BAD_REQUEST, f"A name or a number does not fit Kafka's protocol: {error}")
+        raise refusal
+
+    def write(self, client: Client, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
+        """Does as `Producer.write`."""
+        try:
+            producer = self._kept.producers.pop()
+        except IndexError:
+            producer = Producer(self._settings.compression)
+        outcomes = producer.write(client, topic, records)
+        self._kept.producers.append(producer)
+        return outcomes
+
+
+class Call(NamedTuple):
+    """A request for a handler that blocks."""
+
+    request: Request
+    caller: Caller
+    client: Client
+    body: bytes
+    base_url: str
+
+    def json(self, kind: type[T]) -> T:
+        return decoded(self.body, kind)
+
+    def name(self, name: str) -> str:
+        return self.request.names[name]
+
+
+class Callers:
+    def __init__(self, surroundings: Surroundings, settings: ProxySettings) -> None:
+        """Raises ClientError for bad properties."""
+        own = surroundings.settings
+        own = own._replace(
+            request_timeout_s=min(own.request_timeout_s, CLUSTER_S),
+            api_timeout_s=min(own.api_timeout_s, CLUSTER_S),
+            contact_timeout_s=min(own.contact_timeout_s, CONTACT_S),
+        )
+        self._settings = settings
+        self._url = surroundings.url
+        self._is_url_fixed = any(surroundings.properties.get(key, "").strip() for key in ADVERTISING)
+        self._access = access_of(surroundings.properties)
+        self._anyone = Visitor("", own, Clients(lambda: Client(surroundings.addresses, own)))
+        self._visitors = Visitors(Logins(surroundings.addresses, own)) if surroundings.has_logins else None
+        self._kept: Cache[str, _Kept] = Cache(CALLERS_MAX)
+
+    async def of(self, request: Request) -> Caller:
+        """Raises ApiError without a good login, where one is needed."""
+        if self._visitors is None:
+            return Caller("", self._anyone, self._kept_for("", None), self._settings)
+        visitor = await self._visitors.of(request)
+        header = request.header("authorization").strip()
+        key = sha256(header.encode()).hexdigest()
+        # A token's subject need not be the user of the same name.
+        owner = key if visitor.name == OPAQUE else f"{header.partition(' ')[0].lower()} {visitor.name}"
+        return Caller(owner, visitor, self._kept_for(key, header), self._settings)
+
+    def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
+        """Returns a handler that runs this one on a thread, with a client of the caller."""
+
+        def run(request: Request, caller: Caller, body: bytes) -> Any:
+            with caller.client() as client:
+                return handler(Call(request, caller, client, body, self.base_url(request)))
+
+        async def handle(request: Request) -> Any:
+            caller = await self.of(request)
+            return await run_in_threadpool(run, request, caller, await request.body())
+
+        return handle
+
+    def base_url(self, request: Request) -> str:
+        """Returns the address at which the caller reaches the proxy, unless the properties name one."""
+        host = request.header("host")
+        return f"{request.scope['scheme']}://{host}" if host and not self._is_url_fixed else self._url
+
+    def close(self) -> None:
+        self._anyone.clients.close()
+        if self._visitors is not None:
+            self._visitors.close()
+        for kept in self._kept.values():
+            if kept.subjects is not None:
+                kept.subjects.serde.registry.close()
+
+    def _kept_for(self, key: str, authorization: str | None) -> _Kept:
+        kept = self._kept.get(key)
+        if kept is None:
+            url = self._settings.registry_url
+            access = self._access if authorization is None else self._access.logged_in(authorization)
+            subjects = None if url is None else Subjects(Registry(url, access, REGISTRY_S))
+            kept = self._kept.put(key, _Kept(deque(), subjects))
+        return kept

@@ -1,0 +1,57 @@
+"""The embedded formats: how a key or a value of a record is written in JSON. Pure but for the registry."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import re
+from typing import Any, Final
+
+import msgspec
+
+from client.schemas.errors import Misfit
+from client.schemas.registry import AVRO, JSON, PROTOBUF
+
+BINARY: Final = "binary"
+PLAIN_JSON: Final = "json"
+SCHEMA_TYPES: Final = {"avro": AVRO, "jsonschema": JSON, "protobuf": PROTOBUF}
+"""The formats with a schema, and the registry's name of each."""
+FORMATS: Final = (BINARY, PLAIN_JSON, *SCHEMA_TYPES)
+V2: Final = "application/vnd.kafka.v2+json"
+NULL: Final = msgspec.Raw(b"null")
+_EMBEDDED: Final = re.compile(r"application/vnd\.kafka\.(\w+)\.v2\+json", re.IGNORECASE)
+
+
+def content_type_of(format: str) -> str:
+    return f"application/vnd.kafka.{format}.v2+json"
+
+
+def formats_in(header: str) -> list[str]:
+    """Returns the embedded formats that a header `Accept` or `Content-Type` names."""
+    return [each.lower() for each in _EMBEDDED.findall(header)]
+
+
+def value_of(data: msgspec.Raw) -> Any:
+    """Raises Misfit."""
+    try:
+        return msgspec.json.decode(data)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise Misfit(f"it is not JSON that can be read: {error}") from None
+
+
+def from_base64(text: object) -> bytes:
+    """Line breaks are allowed, because the command `base64` writes them. Raises Misfit."""
+    if not isinstance(text, str):
+        raise Misfit("it must be a string in base64")
+    try:
+        return base64.b64decode("".join(text.split()), validate=True)
+    except (binascii.Error, ValueError) as error:
+        raise Misfit(f"it is not base64: {error}") from None
+
+
+def compact(data: bytes | msgspec.Raw) -> bytes:
+    """Returns JSON without blanks, and with its numbers as they are written. Raises Misfit."""
+    try:
+        return msgspec.json.format(bytes(data).decode(), indent=-1).encode()
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise Misfit(f"it is not JSON in UTF-8: {error}") from None

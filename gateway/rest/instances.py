@@ -1,0 +1,191 @@
+"""The consumers that live in the proxy. Each has a thread, which keeps it in its group and does its requests in turn.
+
+An instance belongs to the user that created it: names are per user, so nobody else can find it. It ends when it is
+deleted, when no request has named it for `consumer.instance.timeout.ms`, or with the process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from queue import Empty, SimpleQueue
+from typing import Any, Final, NamedTuple, TypeVar
+
+from client.consumer.consumer import Consumer
+from client.settings import Settings
+from gateway.http.api import ApiError
+from gateway.rest.errors import CONSUMER_EXISTS, CONSUMER_NOT_FOUND, KAFKA_RETRIABLE_ERROR, TOO_MANY
+from gateway.rest.settings import ProxySettings
+
+T = TypeVar("T")
+
+JOBS_MAX: Final = 100
+"""So many requests may wait for one consumer."""
+JOB_S: Final = 60.0
+"""A request waits so long for its consumer. A rebalance may wait 45 s for a member that has died."""
+JOINING_S: Final = 5.0
+"""Beyond its timeout a request waits so long for a consumer that joins its group. Kafka delays a new group by 3 s."""
+CLOSE_S: Final = 3.0
+
+_log = logging.getLogger(__name__)
+
+
+class Name(NamedTuple):
+    owner: str
+    group: str
+    instance: str
+
+
+class Reading(NamedTuple):
+    """How an instance answers requests for records."""
+
+    format: str
+    timeout_ms: int
+    min_bytes: int
+
+
+def not_found() -> ApiError:
+    return ApiError(CONSUMER_NOT_FOUND, "Consumer instance not found.")
+
+
+class Instance:
+    def __init__(self, consumer: Consumer, reading: Reading, idle_s: float, on_end: Callable[[], None]) -> None:
+        self.reading = reading
+        self.turn = asyncio.Lock()
+        """A request for records holds it until it has delivered them."""
+        self.consumer = consumer
+        self.is_ending = False
+        self._idle_s = idle_s
+        self._on_end = on_end
+        self._used_s = time.monotonic()
+        self._jobs: SimpleQueue[tuple[Callable[[Consumer], Any], Future[Any]] | None] = SimpleQueue()
+        self._lock = threading.Lock()
+        self.ended: Future[None] = Future()
+        self.ended.set_running_or_notify_cancel()
+
+    def start(self) -> None:
+        threading.Thread(target=self._run, name="rest-consumer", daemon=True).start()
+
+    def touch(self, settings: Settings) -> None:
+        """Notes a request. New connections use its login, because the first token may have expired."""
+        self._used_s = time.monotonic()
+        self.consumer.adopt(settings)
+
+    def submit(self, job: Callable[[Consumer], T]) -> Future[T]:
+        """Raises ApiError."""
+        future: Future[T] = Future()
+        with self._lock:
+            if self.is_ending:
+                raise not_found()
+            if self._jobs.qsize() >= JOBS_MAX:
+                raise ApiError(TOO_MANY, f"{JOBS_MAX} other requests wait for this consumer")
+            self._jobs.put((job, future))
+        return future
+
+    async def do(self, job: Callable[[Consumer], T]) -> T:
+        """Returns the result of a job. Raises its errors, or ApiError."""
+        try:
+            return await asyncio.wait_for(asyncio.wrap_future(self.submit(job)), JOB_S)
+        except TimeoutError:
+            cause = self.consumer.trouble or "its group is still rebalancing"
+            raise ApiError(KAFKA_RETRIABLE_ERROR, f"The consumer has not answered in {JOB_S:g} s: {cause}") from None
+
+    def end(self) -> None:
+        """Has the consumer finish the waiting jobs, commit if it does so automatically, and leave its group."""
+        with self._lock:
+            self.is_ending = True
+            self._jobs.put(None)
+
+    def _run(self) -> None:
+        try:
+            while self._step():
+                pass
+        except Exception:
+            _log.exception("A consumer has failed")
+        finally:
+            self.is_ending = True
+            try:
+                self.consumer.close()
+            finally:
+                self._on_end()
+                self.ended.set_result(None)
+
+    def _step(self) -> bool:
+        wait_s = 0.0 if self.is_ending else self.consumer.maintain()
+        left_s = self._used_s + self._idle_s - time.monotonic()
+        try:
+            entry = self._jobs.get(timeout=max(min(wait_s, left_s), 0.0))
+        except Empty:
+            if time.monotonic() >= self._used_s + self._idle_s:
+                self.end()
+            return True
+        if entry is not None and entry[1].set_running_or_notify_cancel():
+            job, future = entry
+            try:
+                future.set_result(job(self.consumer))
+            except Exception as error:
+                future.set_exception(error)
+            self._used_s = time.monotonic()
+        return entry is not None
+
+
+class Instances:
+    def __init__(self, settings: ProxySettings) -> None:
+        self._settings = settings
+        self._named: dict[Name, Instance] = {}
+        self._alive: dict[object, tuple[Name, Instance]] = {}
+        """An instance that is ending still counts here, and its name is free."""
+        self._lock = threading.Lock()
+
+    def __len__(self) -> int:
+        return len(self._alive)
+
+    def create(self, name: Name, consumer: Consumer, reading: Reading) -> None:
+        """Raises ApiError."""
+        key = object()
+        with self._lock:
+            if name in self._named and not self._named[name].is_ending:
+                text = "Consumer with specified consumer ID already exists in the specified consumer group."
+                raise ApiError(CONSUMER_EXISTS, text)
+            self._check_room(name.owner)
+            idle_s = self._settings.instance_timeout_ms / 1000
+            instance = Instance(consumer, reading, idle_s, lambda: self._forget(key))
+            instance.start()
+            self._named[name], self._alive[key] = instance, (name, instance)
+
+    def get(self, name: Name) -> Instance:
+        """Raises ApiError."""
+        instance = self._named.get(name)
+        if instance is None or instance.is_ending:
+            raise not_found()
+        return instance
+
+    def close(self) -> None:
+        with self._lock:
+            instances = [instance for _, instance in self._alive.values()]
+        for instance in instances:
+            instance.end()
+        deadline = time.monotonic() + CLOSE_S
+        for instance in instances:
+            with suppress(TimeoutError):
+                instance.ended.result(max(deadline - time.monotonic(), 0.0))
+
+    def _check_room(self, owner: str) -> None:
+        limit = self._settings.instances_max
+        remedy = "delete one, or raise consumer.instances.max"
+        if len(self._alive) >= limit:
+            raise ApiError(TOO_MANY, f"The proxy has its limit of {limit} consumers: {remedy}")
+        # One user must not take all places.
+        if owner and 2 * sum(name.owner == owner for name, _ in self._alive.values()) >= limit:
+            raise ApiError(TOO_MANY, f"A user can have half of the proxy's {limit} consumers: {remedy}")
+
+    def _forget(self, key: object) -> None:
+        with self._lock:
+            name, instance = self._alive.pop(key)
+            if self._named.get(name) is instance:
+                del self._named[name]

@@ -1,0 +1,51 @@
+"""Puts the REST proxy together."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any, Final
+
+from client.errors import ClientError
+from gateway.http.api import Api, Request, Routes
+from gateway.http.service import Service, Surroundings
+from gateway.rest import settings
+from gateway.rest.callers import ADVERTISING, Callers
+from gateway.rest.errors import explained, explained_v3
+from gateway.rest.formats import V2
+from gateway.rest.v2 import produce
+from gateway.rest.v2 import topics as v2_topics
+from gateway.rest.v2.consumers import ConsumerCalls
+from gateway.rest.v3 import acls, clusters, configs, groups, records, topics
+from gateway.rest.v3.resources import CLUSTER, in_cluster
+
+KEYS: Final = (*settings.KEYS, *ADVERTISING)
+
+
+def rest_proxy_of(surroundings: Surroundings) -> Service:
+    """Returns at once: the first request connects to the cluster. Raises ClientError for bad properties."""
+    own = settings.proxy_settings(surroundings.properties)
+    callers = Callers(surroundings, own)
+    consumers = ConsumerCalls(callers, surroundings.addresses, own)
+    routes = Routes(consumers.table())
+    for method, path, handler in (*v2_topics.CALLS, *produce.CALLS, ("GET", "/v3/clusters", clusters.clusters)):
+        routes.add(method, path, callers.blocking(handler))
+    for method, path, of_cluster in (*clusters.CALLS, *topics.CALLS, *configs.CALLS, *groups.CALLS, *acls.CALLS):
+        routes.add(method, CLUSTER + path, callers.blocking(in_cluster(of_cluster)))
+    routes.add("POST", CLUSTER + "/topics/{topic}/records", partial(records.produce, callers))
+
+    async def handle(request: Request) -> Any:
+        try:
+            return await routes(request)
+        except ClientError as error:
+            raise (explained_v3 if _is_v3(request) else explained)(error) from None
+
+    def close() -> None:
+        consumers.instances.close()
+        callers.close()
+
+    app = Api(handle, lambda request: "application/json" if _is_v3(request) else V2)
+    return Service(app, lambda: len(consumers.instances) > 0, close)
+
+
+def _is_v3(request: Request) -> bool:
+    return request.path[:1] == ["v3"]

@@ -1,0 +1,88 @@
+"""The proxy's properties, under the names that Confluent's has."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple, TypeVar
+
+from client.errors import ClientError
+from client.schemas import access
+from client.schemas.transport import endpoints_of
+from protocol.records.compression import CompressionType
+
+T = TypeVar("T")
+
+INT_MAX: Final = 2**31 - 1
+TRUTHS: Final = {"true": True, "false": False}
+RESETS: Final = {
+    "earliest": "earliest",
+    "latest": "latest",
+    "none": "none",
+    "smallest": "earliest",
+    "largest": "latest",  # The words of version 1 are still in many examples.
+}
+ISOLATIONS: Final = {"read_uncommitted": False, "read_committed": True}
+
+
+class ProxySettings(NamedTuple):
+    instance_timeout_ms: int = 300_000
+    instances_max: int = 200
+    request_timeout_ms: int = 1000
+    request_max_bytes: int = 1 << 20
+    fetch_min_bytes: int = -1
+    session_timeout_ms: int = 45_000
+    heartbeat_interval_ms: int = 1000
+    auto_commit_interval_ms: int = 5000
+    auto_commit: bool = True
+    auto_offset_reset: str = "latest"
+    reads_committed: bool = False
+    compression: int = 0
+    registry_url: str | None = None
+
+
+_NUMBERS: Final = {
+    "consumer.instance.timeout.ms": ("instance_timeout_ms", 1),
+    "consumer.instances.max": ("instances_max", 0),
+    "consumer.request.timeout.ms": ("request_timeout_ms", 0),
+    "consumer.request.max.bytes": ("request_max_bytes", 1),
+    "fetch.min.bytes": ("fetch_min_bytes", -1),
+    "consumer.session.timeout.ms": ("session_timeout_ms", 1),
+    "consumer.heartbeat.interval.ms": ("heartbeat_interval_ms", 1),
+    "consumer.auto.commit.interval.ms": ("auto_commit_interval_ms", 0),
+}
+"""The field of each key, and its least value."""
+_WORDS: Final[dict[str, tuple[str, Mapping[str, object]]]] = {
+    "consumer.enable.auto.commit": ("auto_commit", TRUTHS),
+    "consumer.auto.offset.reset": ("auto_offset_reset", RESETS),
+    "consumer.isolation.level": ("reads_committed", ISOLATIONS),
+    "producer.compression.type": ("compression", {each.name.lower(): int(each) for each in CompressionType}),
+}
+KEYS: Final = (*_NUMBERS, *_WORDS, *access.KEYS)
+
+
+def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
+    """Raises ClientError."""
+    given = {key: text.strip() for key, text in properties.items() if text.strip()}
+    fields: dict[str, object] = {"registry_url": given.get(access.URL)}
+    fields |= {field: _number(key, given[key], least) for key, (field, least) in _NUMBERS.items() if key in given}
+    fields |= {field: word(key, given[key], words) for key, (field, words) in _WORDS.items() if key in given}
+    if access.URL in given:
+        endpoints_of(given[access.URL])
+    return ProxySettings(**fields)  # type: ignore[arg-type]
+
+
+def word(key: str, text: str, words: Mapping[str, T]) -> T:
+    """Returns the meaning of a word in any case. Raises ClientError."""
+    if text.strip().lower() not in words:
+        raise ClientError(f"{key} = {text}: must be one of {', '.join(words)}")
+    return words[text.strip().lower()]
+
+
+def _number(key: str, text: str, least: int) -> int:
+    try:
+        value = int(text)
+    except ValueError:
+        value = least - 1
+    if not least <= value <= INT_MAX:
+        raise ClientError(f"{key} = {text}: must be a whole number from {least} to {INT_MAX}")
+    return value

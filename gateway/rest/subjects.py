@@ -1,0 +1,93 @@
+"""Finds the schema that a producer names: by its id, its version, its text, or as the latest of a subject."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from client.schemas.cache import Cache
+from client.schemas.errors import Misfit, RegistryRefused
+from client.schemas.registry import LATEST, Definition, Registry, Version
+from client.schemas.serde import Serde
+from client.schemas.wire import schema_id_in
+from gateway.http.api import ApiError
+from gateway.rest.errors import BAD_REQUEST, NOT_FOUND, SERIALIZATION_FAILED
+
+CACHED_S: Final = 60.0
+"""For so long the registry is not asked again about a choice. It is always asked for the latest version."""
+CACHED_CHARACTERS: Final = 1 << 20
+LEAST_WEIGHT: Final = 1000
+TOPIC_NAME: Final = "TOPIC_NAME"
+RECORD_NAME: Final = "RECORD_NAME"
+TOPIC_RECORD_NAME: Final = "TOPIC_RECORD_NAME"
+
+
+class Choice(NamedTuple):
+    topic: str
+    part: str
+    """`key` or `value`."""
+    schema_id: int | None = None
+    definition: Definition | None = None
+    version: int | None = None
+    subject: str | None = None
+    strategy: str = TOPIC_NAME
+
+
+class Chosen(NamedTuple):
+    subject: str
+    version: int
+    id: int
+    schema_type: str
+
+
+class Subjects:
+    def __init__(self, registry: Registry, clock: Callable[[], float] = time.monotonic) -> None:
+        self.serde = Serde(registry, avro_json=True)
+        self._registry = registry
+        self._clock = clock
+        self._chosen: Cache[Choice, tuple[float, Chosen]] = Cache(CACHED_CHARACTERS)
+
+    def chosen(self, choice: Choice) -> Chosen:
+        """Registers a schema that is given as text. Raises ApiError, or the errors of the registry."""
+        known = self._chosen.get(choice)
+        if known is not None and self._clock() < known[0]:
+            return known[1]
+        found = self._asked(choice)
+        chosen = Chosen(found.subject, found.version, found.id, found.schema_type)
+        if choice.schema_id or choice.definition or (choice.version or 0) > 0:
+            weight = LEAST_WEIGHT + len(choice.definition.schema if choice.definition else "")
+            self._chosen.put(choice, (self._clock() + CACHED_S, chosen), weight)
+        return chosen
+
+    def value_of(self, data: bytes) -> Any:
+        """Returns the JSON of a key or a value. Raises Misfit, or the errors of a registry that cannot be asked."""
+        try:
+            return self.serde.read(data).value
+        except RegistryRefused as error:
+            if error.status != NOT_FOUND:
+                raise
+            raise Misfit(f"the registry has no schema {schema_id_in(data)}") from None
+
+    def _asked(self, choice: Choice) -> Version:
+        definition = choice.definition if choice.schema_id is None else self._registry.definition(choice.schema_id)
+        subject = choice.subject or self._subject(choice, definition)
+        if definition is None:
+            return self._registry.version(subject, LATEST if choice.version is None else choice.version)
+        found = self._registry.look_up(subject, definition)
+        if found is None and choice.schema_id is None:
+            self._registry.register(subject, definition)
+            found = self._registry.look_up(subject, definition)
+        if found is None:
+            raise ApiError(
+                SERIALIZATION_FAILED, f"The schema is no version of the subject {subject}: register it there"
+            )
+        return found
+
+    def _subject(self, choice: Choice, definition: Definition | None) -> str:
+        if choice.strategy == TOPIC_NAME:
+            return f"{choice.topic}-{choice.part}"
+        name = None if definition is None else self._registry.parsed(definition).name
+        if not name:
+            raise ApiError(BAD_REQUEST, f"{choice.strategy} needs a schema or a schema_id, and a name in that schema")
+        return name if choice.strategy == RECORD_NAME else f"{choice.topic}-{name}"

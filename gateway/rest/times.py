@@ -1,0 +1,29 @@
+"""The times of records in JSON. Pure."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from gateway.http.api import ApiError
+from gateway.rest.errors import UNPROCESSABLE
+
+EPOCH: Final = datetime.fromtimestamp(0, UTC)
+MILLISECOND: Final = timedelta(milliseconds=1)
+LATEST_MS: Final = (datetime.max.replace(tzinfo=UTC) - EPOCH) // MILLISECOND
+
+
+def milliseconds_of(time: str | int) -> int:
+    """Reads a time in ISO 8601 with its zone, or milliseconds since 1970. Raises ApiError."""
+    try:
+        milliseconds = time if isinstance(time, int) else (datetime.fromisoformat(time) - EPOCH) // MILLISECOND
+    except (ValueError, TypeError):
+        milliseconds = -1
+    if not 0 <= milliseconds <= LATEST_MS:
+        raise ApiError(UNPROCESSABLE, f"timestamp {time} must be like 2026-01-31T09:30:00Z, from 1970 on")
+    return milliseconds
+
+
+def time_of(milliseconds: int) -> str:
+    time = (EPOCH + milliseconds * MILLISECOND).isoformat(timespec="milliseconds")
+    return f"{time.removesuffix('+00:00').removesuffix('.000')}Z"

@@ -1,0 +1,267 @@
+"""The calls about consumers: create and delete, subscribe and assign, seek and commit."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Annotated, Any, Final
+from urllib.parse import quote
+
+import msgspec
+
+from client.addresses import Address
+from client.consumer.consumer import Consumer, ConsumerSettings
+from client.errors import ClientError
+from client.offsets import EARLIEST, LATEST
+from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decoded
+from gateway.rest import errors
+from gateway.rest.callers import Caller, Callers
+from gateway.rest.formats import BINARY, FORMATS, SCHEMA_TYPES
+from gateway.rest.instances import JOINING_S, Instance, Instances, Name, Reading
+from gateway.rest.settings import RESETS, TRUTHS, ProxySettings, word
+from gateway.rest.times import milliseconds_of
+from gateway.rest.v2.records import records
+from protocol.ids import TopicPartition
+from protocol.patterns.pattern import compile_pattern
+from protocol.patterns.syntax import PatternError
+from protocol.topic_names import topic_name_problem
+
+NAME_CHARACTERS_MAX: Final = 1000
+METADATA_CHARACTERS_MAX: Final = 8000
+LISTED_MAX: Final = 10_000
+Listed = msgspec.Meta(max_length=LISTED_MAX)
+
+
+class _Creation(msgspec.Struct):
+    id: str | None = None
+    name: str | None = None
+    format: str | None = None
+    reset: str | None = msgspec.field(default=None, name="auto.offset.reset")
+    auto_commit: str | bool | None = msgspec.field(default=None, name="auto.commit.enable")
+    kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
+    """Kafka's own name. A consumer that ignored it would commit against its user's wish."""
+    min_bytes: Annotated[int, msgspec.Meta(ge=-1)] | None = msgspec.field(default=None, name="fetch.min.bytes")
+    timeout_ms: Annotated[int, msgspec.Meta(ge=0)] | None = msgspec.field(
+        default=None, name="consumer.request.timeout.ms"
+    )
+
+
+class _Subscription(msgspec.Struct):
+    topics: Annotated[list[str], Listed] | None = None
+    topic_pattern: str | None = None
+
+
+class _Partition(msgspec.Struct):
+    topic: str
+    partition: Annotated[int, msgspec.Meta(ge=0, lt=2**31)]
+
+    @property
+    def place(self) -> TopicPartition:
+        return TopicPartition(_checked(self.topic), self.partition)
+
+
+class _Offset(_Partition):
+    offset: Annotated[int, msgspec.Meta(ge=-1, lt=2**63 - 1)]
+    metadata: Annotated[str, msgspec.Meta(max_length=METADATA_CHARACTERS_MAX)] | None = None
+
+
+class _Time(_Partition):
+    timestamp: str | int
+
+
+class _Partitions(msgspec.Struct):
+    partitions: Annotated[list[_Partition], Listed]
+
+
+class _Offsets(msgspec.Struct, forbid_unknown_fields=True):
+    """A commit with a misspelt field must not pass for one of all positions."""
+
+    offsets: Annotated[list[_Offset], Listed] | None = None
+
+
+class _Positions(_Offsets, forbid_unknown_fields=True):
+    timestamps: Annotated[list[_Time], Listed] | None = None
+
+
+class ConsumerCalls:
+    def __init__(self, callers: Callers, addresses: Sequence[Address], settings: ProxySettings) -> None:
+        self.instances = Instances(settings)
+        self._callers = callers
+        self._addresses = addresses
+        self._settings = settings
+
+    def table(self) -> list[tuple[str, str, Handler]]:
+        of_instance: tuple[tuple[str, str, Callable[[Request, Caller, Instance], Awaitable[Any]]], ...] = (
+            ("DELETE", "", _delete),
+            ("GET", "/records", partial(records, bytes_max=self._settings.request_max_bytes)),
+            *((method, path, _as_job(prepare)) for method, path, prepare in _JOBS),
+        )
+        return [
+            ("POST", "/consumers/{group}", self._create),
+            *(
+                (method, f"/consumers/{{group}}/instances/{{instance}}{path}", self._with_instance(handler))
+                for method, path, handler in of_instance
+            ),
+        ]
+
+    def _with_instance(self, handler: Callable[[Request, Caller, Instance], Awaitable[Any]]) -> Handler:
+        async def handle(request: Request) -> Any:
+            caller = await self._callers.of(request)
+            instance = self.instances.get(Name(caller.owner, request.names["group"], request.names["instance"]))
+            instance.touch(caller.visitor.settings)
+            return await handler(request, caller, instance)
+
+        return handle
+
+    async def _create(self, request: Request) -> dict[str, str]:
+        caller, body = await self._callers.of(request), await request.body()
+        wish = decoded(body, _Creation) if body.strip() else _Creation()
+        name = Name(caller.owner, request.names["group"], wish.name or wish.id or f"rest-consumer-{uuid.uuid4()}")
+        if max(len(name.group), len(name.instance)) > NAME_CHARACTERS_MAX:
+            problem = f"The names of a group and of a consumer can have {NAME_CHARACTERS_MAX} characters"
+            raise ApiError(errors.INVALID_CONSUMER_CONFIG, problem)
+        try:
+            settings, reading = self._consumer_settings(name.group, wish), self._reading(wish)
+        except ClientError as error:
+            raise ApiError(errors.INVALID_CONSUMER_CONFIG, f"Invalid consumer configuration: {error}") from None
+        if reading.format in SCHEMA_TYPES:
+            _ = caller.subjects  # It refuses if there is no registry.
+        of_client = caller.visitor.settings._replace(client_id=name.instance)
+        self.instances.create(name, Consumer(self._addresses, of_client, settings), reading)
+        path = f"/consumers/{quote(name.group, safe='')}/instances/{quote(name.instance, safe='')}"
+        return {"instance_id": name.instance, "base_uri": self._callers.base_url(request) + path}
+
+    def _consumer_settings(self, group: str, wish: _Creation) -> ConsumerSettings:
+        usual = self._settings
+        told = wish.kafka_auto_commit if wish.auto_commit is None else wish.auto_commit
+        commits = usual.auto_commit if told is None else word("auto.commit.enable", str(told), TRUTHS)
+        return ConsumerSettings(
+            group,
+            word("auto.offset.reset", wish.reset or usual.auto_offset_reset, RESETS),
+            usual.auto_commit_interval_ms / 1000 if commits else None,
+            usual.reads_committed,
+            usual.session_timeout_ms,
+            usual.heartbeat_interval_ms / 1000,
+        )
+
+    def _reading(self, wish: _Creation) -> Reading:
+        return Reading(
+            word("format", wish.format or BINARY, {each: each for each in FORMATS}),
+            self._settings.request_timeout_ms if wish.timeout_ms is None else wish.timeout_ms,
+            self._settings.fetch_min_bytes if wish.min_bytes is None else wish.min_bytes,
+        )
+
+
+async def _delete(request: Request, caller: Caller, instance: Instance) -> Response:
+    instance.end()
+    with suppress(TimeoutError):  # It ends once its group lets it.
+        await asyncio.wait_for(asyncio.wrap_future(instance.ended), JOINING_S)
+    return NO_CONTENT
+
+
+Job = Callable[[Consumer], Any]
+
+
+def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Instance], Awaitable[Any]]:
+    """`prepare` reads the body, and returns the work for the consumer's thread."""
+
+    async def handle(request: Request, caller: Caller, instance: Instance) -> Any:
+        answer = await instance.do(prepare(await request.body()))
+        return NO_CONTENT if answer is None else answer
+
+    return handle
+
+
+def _checked(topic: str) -> str:
+    if problem := topic_name_problem(topic):
+        raise ApiError(errors.UNPROCESSABLE, problem)
+    return topic
+
+
+def _subscribe(body: bytes) -> Job:
+    wish = decoded(body, _Subscription)
+    if wish.topic_pattern is None:
+        if wish.topics is None:
+            raise ApiError(errors.UNPROCESSABLE, "A subscription needs topics or topic_pattern")
+        topics = list(map(_checked, wish.topics))
+        return lambda consumer: consumer.subscribe(topics)
+    if wish.topics:
+        raise ApiError(errors.ILLEGAL_STATE, "A subscription has either topics or topic_pattern")
+    try:
+        pattern = compile_pattern(wish.topic_pattern)
+    except PatternError as error:
+        raise ApiError(errors.UNPROCESSABLE, f"topic_pattern cannot be used: {error}") from None
+    return lambda consumer: consumer.subscribe((), pattern.fullmatch)
+
+
+def _places(body: bytes) -> list[TopicPartition]:
+    return [each.place for each in decoded(body, _Partitions).partitions]
+
+
+def _assign(body: bytes) -> Job:
+    partitions = _places(body)
+    return lambda consumer: consumer.assign(partitions)
+
+
+def _assignment(consumer: Consumer) -> dict[str, Any]:
+    return {"partitions": [each._asdict() for each in consumer.assignment()]}
+
+
+def _seek(body: bytes) -> Job:
+    wish = decoded(body, _Positions)
+    offsets = {each.place: each.offset for each in wish.offsets or ()}
+    times = {each.place: milliseconds_of(each.timestamp) for each in wish.timestamps or ()}
+    if min(offsets.values(), default=0) < 0:
+        raise ApiError(errors.UNPROCESSABLE, "A position cannot be negative")
+    return lambda consumer: consumer.seek(offsets, times)
+
+
+def _seek_to(place: int, body: bytes) -> Job:
+    partitions = _places(body) if body.strip() else []
+    return lambda consumer: consumer.seek({}, dict.fromkeys(partitions or consumer.assignment(), place))
+
+
+def _commit(body: bytes) -> Job:
+    """The body names the last record that was handled, and the group stores the offset after it."""
+    given = decoded(body, _Offsets).offsets if body.strip() else None
+    offsets = None if given is None else {each.place: each.offset + 1 for each in given}
+    metadata = {each.place: each.metadata for each in given or () if each.metadata}
+
+    def commit(consumer: Consumer) -> list[object]:
+        consumer.commit(offsets, metadata)
+        return []  # Confluent's proxy answers so.
+
+    return commit
+
+
+def _committed(body: bytes) -> Job:
+    wanted = _places(body) if body.strip() else None
+
+    def ask(consumer: Consumer) -> dict[str, Any]:
+        stored = consumer.committed()
+        partitions = [each for each in (sorted(stored) if wanted is None else wanted) if each in stored]
+        return {
+            "offsets": [
+                {**each._asdict(), "offset": stored[each].offset, "metadata": stored[each].metadata}
+                for each in partitions
+            ]
+        }
+
+    return ask
+
+
+_JOBS: Final[tuple[tuple[str, str, Callable[[bytes], Job]], ...]] = (
+    ("POST", "/subscription", _subscribe),
+    ("GET", "/subscription", lambda body: lambda consumer: {"topics": consumer.subscription()}),
+    ("DELETE", "/subscription", lambda body: Consumer.unsubscribe),
+    ("POST", "/assignments", _assign),
+    ("GET", "/assignments", lambda body: _assignment),
+    ("POST", "/positions", _seek),
+    ("POST", "/positions/beginning", lambda body: _seek_to(EARLIEST, body)),
+    ("POST", "/positions/end", lambda body: _seek_to(LATEST, body)),
+    ("POST", "/offsets", _commit),
+    ("GET", "/offsets", _committed),
+)

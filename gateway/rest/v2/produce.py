@@ -1,0 +1,162 @@
+"""Writes the records of a request. If one of them cannot be converted, none is written."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from client.producer import NewRecord, NoSuchPartition, Outcome, Written
+from client.schemas.errors import Misfit
+from client.schemas.registry import Definition
+from gateway.http.api import ApiError, Response, json_response
+from gateway.rest import errors
+from gateway.rest.callers import Call
+from gateway.rest.formats import (
+    BINARY,
+    FORMATS,
+    NULL,
+    PLAIN_JSON,
+    SCHEMA_TYPES,
+    V2,
+    compact,
+    content_type_of,
+    formats_in,
+    from_base64,
+    value_of,
+)
+from gateway.rest.subjects import Choice
+
+RECORDS_MAX: Final = 50_000
+_OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
+"""A failed record has one of these codes, or KAFKA_ERROR."""
+
+
+class _Record(msgspec.Struct, forbid_unknown_fields=True, gc=False):
+    """A misspelt `value` is refused, because the record would delete its key."""
+
+    key: msgspec.Raw = NULL
+    value: msgspec.Raw = NULL
+    partition: int | None = None
+
+
+class _Body(msgspec.Struct):
+    records: list[msgspec.Raw]
+    key_schema: str | None = None
+    key_schema_id: int | None = None
+    value_schema: str | None = None
+    value_schema_id: int | None = None
+
+
+class _Offset(msgspec.Struct, gc=False):
+    partition: int | None
+    offset: int | None
+    error_code: int | None = None
+    error: str | None = None
+
+
+class _Part(NamedTuple):
+    """The keys of a request, or its values."""
+
+    name: str
+    convert: Callable[[msgspec.Raw], bytes]
+    schema_id: int | None = None
+
+    def bytes_of(self, data: msgspec.Raw, index: int) -> bytes | None:
+        try:
+            return None if data == NULL else self.convert(data)
+        except Misfit as error:
+            raise ApiError(errors.CONVERSION_FAILED, f"records[{index}].{self.name}: {error}") from None
+
+
+_decoder: Final = msgspec.json.Decoder(_Record, strict=False)
+
+
+def _produce(call: Call) -> Response:
+    format, partition, body = _format(call), _partition(call), call.json(_Body)
+    given = _records(body)
+    keys = _part(call, format, "key", body.key_schema_id, body.key_schema)
+    values = _part(call, format, "value", body.value_schema_id, body.value_schema)
+    records = [
+        NewRecord(
+            keys.bytes_of(each.key, index),
+            values.bytes_of(each.value, index),
+            partition if each.partition is None else each.partition,
+        )
+        for index, each in enumerate(given)
+    ]
+    outcomes = call.caller.write(call.client, call.name("topic"), records)
+    if all(isinstance(each, NoSuchPartition) for each in outcomes):
+        raise ApiError(errors.PARTITION_NOT_FOUND, str(outcomes[0]))
+    offsets = list(map(_offset, outcomes))
+    refused = (
+        each.error_code // 100 for each in offsets if each.error_code in (errors.NOT_LOGGED_IN, errors.FORBIDDEN)
+    )
+    answer = {"offsets": offsets, "key_schema_id": keys.schema_id, "value_schema_id": values.schema_id}
+    return json_response(answer, next(refused, 200))
+
+
+def _format(call: Call) -> str:
+    content_type = call.request.header("content-type")
+    format = BINARY if content_type.lower().startswith(V2) else next(iter(formats_in(content_type)), None)
+    if format not in FORMATS:
+        known = content_type_of(f"{{{','.join(FORMATS)}}}")
+        raise ApiError(errors.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must name the format of the records: {known}")
+    return format
+
+
+def _partition(call: Call) -> int | None:
+    text = call.request.names.get("partition")
+    if text is not None and not (text.isascii() and text.isdigit() and len(text) <= 10):
+        raise ApiError(errors.PARTITION_NOT_FOUND, "Partition not found.")
+    return None if text is None else int(text)
+
+
+def _records(body: _Body) -> list[_Record]:
+    if not body.records:
+        raise ApiError(errors.UNPROCESSABLE, "records must not be empty")
+    if len(body.records) > RECORDS_MAX:
+        raise ApiError(errors.TOO_LARGE, f"A request can have {RECORDS_MAX} records, and this has {len(body.records)}")
+    records: list[_Record] = []
+    try:
+        for each in body.records:
+            records.append(_decoder.decode(each))
+    except (msgspec.DecodeError, UnicodeError) as error:
+        problem = f"records[{len(records)}] must be an object with key, value and partition: {error}"
+        raise ApiError(errors.UNPROCESSABLE, problem) from None
+    return records
+
+
+def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str | None) -> _Part:
+    if format == BINARY:
+        return _Part(name, lambda data: from_base64(value_of(data)))
+    if format == PLAIN_JSON:
+        return _Part(name, compact)
+    if schema_id is None and schema is None:
+        return _Part(name, lambda data: _refuse_without_schema(name))
+    subjects = call.caller.subjects
+    definition = None if schema is None or schema_id is not None else Definition(schema, SCHEMA_TYPES[format])
+    chosen = subjects.chosen(Choice(call.name("topic"), name, schema_id, definition))
+    if chosen.schema_type != SCHEMA_TYPES[format]:
+        problem = f"Schema {chosen.id} is {chosen.schema_type}, and Content-Type names {format}"
+        raise ApiError(errors.INVALID_SCHEMA, problem)
+    return _Part(name, lambda data: subjects.serde.encode(value_of(data), chosen.id), chosen.id)
+
+
+def _refuse_without_schema(name: str) -> Any:
+    code = errors.KEY_SCHEMA_MISSING if name == "key" else errors.VALUE_SCHEMA_MISSING
+    raise ApiError(code, f"The request has {name}s, and neither {name}_schema nor {name}_schema_id")
+
+
+def _offset(outcome: Outcome) -> _Offset:
+    if isinstance(outcome, Written):
+        return _Offset(outcome.partition, outcome.offset)
+    error = errors.explained(outcome)
+    return _Offset(None, None, error.code if error.code in _OF_RECORDS else errors.KAFKA_ERROR, str(error))
+
+
+CALLS: Final = (
+    ("POST", "/topics/{topic}", _produce),
+    ("POST", "/topics/{topic}/partitions/{partition}", _produce),
+)

@@ -1,0 +1,89 @@
+"""Answers a consumer's request for records. The positions move only if the caller is still there to get them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from client.errors import ClientError
+from client.schemas.errors import Misfit
+from gateway.http.api import ApiError, Request, Response
+from gateway.rest.callers import Caller
+from gateway.rest.errors import FORMAT_MISMATCH
+from gateway.rest.formats import BINARY, PLAIN_JSON, compact, content_type_of, formats_in
+from gateway.rest.instances import JOINING_S, Instance
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+
+TIMEOUT_MAX_MS: Final = 30_000
+
+
+class _Told(msgspec.Struct, gc=False):
+    topic: str
+    key: object
+    value: object
+    partition: int
+    offset: int
+
+
+async def records(request: Request, caller: Caller, instance: Instance, bytes_max: int) -> Response:
+    reading = instance.reading
+    _check_accepted(request, reading.format)
+    asked_ms, asked_bytes = request.number("timeout", -1), request.number("max_bytes", -1)
+    timeout_s = min(reading.timeout_ms if asked_ms < 0 else asked_ms, TIMEOUT_MAX_MS) / 1000
+    max_bytes = bytes_max if asked_bytes <= 0 else min(asked_bytes, bytes_max)
+    convert = _converter(_reader_of(reading.format, caller))
+    items: list[bytes] = []
+    await request.body()
+    try:
+        async with asyncio.timeout(timeout_s + JOINING_S), instance.turn:
+            job = instance.submit(lambda consumer: consumer.look(convert, timeout_s, reading.min_bytes, max_bytes))
+            look = await asyncio.wrap_future(job)
+            if not await request.is_abandoned():
+                instance.submit(lambda consumer: consumer.advance(look))
+                items = look.items
+    except TimeoutError:
+        if instance.consumer.trouble is not None:
+            raise instance.consumer.trouble from None
+    return Response(200, b"[%b]" % b",".join(items), content_type_of(reading.format))
+
+
+def _check_accepted(request: Request, format: str) -> None:
+    accepted = formats_in(request.header("accept"))
+    if accepted and format not in accepted:
+        text = f"The consumer was created for another format: ask with Accept: {content_type_of(format)}"
+        raise ApiError(FORMAT_MISMATCH, text)
+
+
+def _reader_of(format: str, caller: Caller) -> Callable[[bytes], object]:
+    """Returns a function that raises Misfit for data in another format. Bytes go out in base64."""
+    if format == BINARY:
+        return bytes
+    if format == PLAIN_JSON:
+        return lambda data: msgspec.Raw(compact(data))
+    return caller.subjects.value_of
+
+
+def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Record], bytes]:
+    def read_key(key: bytes) -> object:
+        """Keys are often plain strings or numbers, whatever the format of the values is."""
+        try:
+            return read(key)
+        except Misfit:
+            return key
+
+    def convert(partition: TopicPartition, record: Record) -> bytes:
+        key = None if record.key is None else read_key(record.key)
+        try:
+            value = None if record.value is None else read(record.value)
+            return msgspec.json.encode(_Told(partition.topic, key, value, partition.partition, record.offset))
+        except (Misfit, UnicodeError) as error:
+            raise ClientError(
+                f"The record at offset {record.offset} of {partition} is not in the consumer's format: {error}; "
+                f"seek to offset {record.offset + 1} to go on"
+            ) from None
+
+    return convert

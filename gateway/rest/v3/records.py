@@ -1,0 +1,234 @@
+"""Writes a stream of records, and answers each of them in order, while more of them come.
+
+The status is 200 once the stream has begun, so each answer has its own `error_code`. The records that have come
+together are written together.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from starlette.concurrency import run_in_threadpool
+
+from client.errors import ClientError
+from client.producer import NewRecord, Outcome, Written
+from client.schemas.errors import Misfit
+from client.schemas.registry import Definition
+from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
+from gateway.rest.callers import Caller, Callers
+from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, explained_v3
+from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64, value_of
+from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, Choice, Chosen
+from gateway.rest.times import milliseconds_of, time_of
+from gateway.rest.v3.resources import check_cluster
+from gateway.rest.v3.splitting import Splitter
+
+TOGETHER_MAX: Final = 2000
+_TYPES_WITH_SCHEMA: Final = {format.upper(): schema_type for format, schema_type in SCHEMA_TYPES.items()}
+_TYPES_OF_SCHEMAS: Final = {schema_type: name for name, schema_type in _TYPES_WITH_SCHEMA.items()}
+_STRATEGIES: Final = (TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)
+
+
+class _Data(msgspec.Struct, forbid_unknown_fields=True):
+    data: msgspec.Raw = NULL
+    type: str | None = None
+    subject: str | None = None
+    subject_name_strategy: str | None = None
+    schema_id: int | None = None
+    schema_version: int | None = None
+    schema: str | None = None
+
+
+class _Header(msgspec.Struct, forbid_unknown_fields=True):
+    name: str
+    value: bytes | None = None
+
+
+class _Record(msgspec.Struct, forbid_unknown_fields=True):
+    partition_id: int | None = None
+    headers: list[_Header] | None = None
+    key: _Data | None = None
+    value: _Data | None = None
+    timestamp: str | int | None = None
+
+
+class _Converted(NamedTuple):
+    record: NewRecord
+    told: dict[str, Any]
+    """The fields `key` and `value` of the answer."""
+
+
+async def produce(callers: Callers, request: Request) -> Response:
+    caller = await callers.of(request)
+    stream = _Stream(caller, request.names["cluster"], request.names["topic"])
+    await run_in_threadpool(stream.check)
+    pieces = request.pieces()
+    # A sender that has said `Expect: 100-continue` gets its permission only before the answer begins.
+    async for first in pieces:
+        if first.strip():
+            return Response(200, _answers(callers, request, stream, first, pieces))
+    raise ApiError(UNPROCESSABLE, "Payload error. Request body is empty. Data is required.")
+
+
+async def _answers(
+    callers: Callers, request: Request, stream: _Stream, first: bytes, pieces: AsyncIterator[bytes]
+) -> AsyncIterator[bytes]:
+    splitter = Splitter(BODY_BYTES_MAX)
+    piece: bytes | None = first
+    try:
+        while piece is not None:
+            objects, failure = _split(splitter, piece)
+            for start in range(0, len(objects), TOGETHER_MAX):
+                stream.caller = await callers.of(request)  # A login may end before the stream does.
+                yield await run_in_threadpool(stream.write, objects[start : start + TOGETHER_MAX])
+            if failure is not None:
+                raise failure
+            request.hold(splitter.held_bytes)
+            piece = await anext(pieces, None)
+        if splitter.held_bytes:
+            raise ApiError(BAD_REQUEST, "The body ends within a record")
+    except (ApiError, ClientError) as error:
+        yield _lines([_failure(error)])
+
+
+def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | None]:
+    """Returns the records before an error, too."""
+    objects: list[bytes] = []
+    try:
+        for each in splitter.objects(piece):
+            objects.append(each)
+    except ApiError as error:
+        return objects, error
+    return objects, None
+
+
+class _Stream:
+    """Its methods block."""
+
+    def __init__(self, caller: Caller, cluster: str, topic: str) -> None:
+        self.caller = caller
+        self._cluster = cluster
+        self._topic = topic
+        self._chosen: dict[Choice, Chosen | ApiError] = {}
+        """For the records that are written together, so that a failure is waited for once."""
+
+    def check(self) -> None:
+        with self.caller.client() as client:
+            check_cluster(client, self._cluster)
+
+    def write(self, objects: Sequence[bytes]) -> bytes:
+        self._chosen.clear()
+        converted = list(map(self._converted, objects))
+        outcomes = self._outcomes([each.record for each in converted if isinstance(each, _Converted)])
+        return _lines(
+            [
+                self._answer(each, next(outcomes)) if isinstance(each, _Converted) else _failure(each)
+                for each in converted
+            ]
+        )
+
+    def _outcomes(self, records: list[NewRecord]) -> Iterator[Outcome]:
+        try:
+            with self.caller.client() as client:
+                return iter(self.caller.write(client, self._topic, records) if records else ())
+        except ClientError as error:
+            return iter([error] * len(records))
+
+    def _converted(self, data: bytes) -> _Converted | ApiError | ClientError:
+        told: dict[str, Any] = {}
+        try:
+            given = decoded(data, _Record)
+            key, value = self._bytes("key", given.key, told), self._bytes("value", given.value, told)
+            headers = [(each.name, each.value) for each in given.headers or ()]
+            timestamp = None if given.timestamp is None else milliseconds_of(given.timestamp)
+            return _Converted(NewRecord(key, value, given.partition_id, headers, timestamp), told)
+        except ApiError as error:
+            return ApiError(BAD_REQUEST, str(error)) if error.code == UNPROCESSABLE else error
+        except ClientError as error:
+            return error
+
+    def _bytes(self, part: str, given: _Data | None, told: dict[str, Any]) -> bytes | None:
+        if given is None or given.data == NULL:
+            return None
+        kind = (given.type or "").upper()
+        try:
+            if kind and kind not in _TYPES_WITH_SCHEMA:
+                data = _without_schema(kind, given)
+                told[part] = {"type": kind, "size": len(data)}
+                return data
+            chosen = self._choose(_choice(self._topic, part, kind, given))
+            data = self.caller.subjects.serde.encode(value_of(given.data), chosen.id)
+        except Misfit as error:
+            raise ApiError(BAD_REQUEST, f"{part}: {error}") from None
+        told[part] = {
+            "type": _TYPES_OF_SCHEMAS[chosen.schema_type],
+            "subject": chosen.subject,
+            "schema_id": chosen.id,
+            "schema_version": chosen.version,
+            "size": len(data),
+        }
+        return data
+
+    def _choose(self, choice: Choice) -> Chosen:
+        if choice not in self._chosen:
+            try:
+                self._chosen[choice] = self.caller.subjects.chosen(choice)
+            except (ApiError, ClientError) as error:
+                self._chosen[choice] = error if isinstance(error, ApiError) else explained_v3(error)
+        chosen = self._chosen[choice]
+        if isinstance(chosen, ApiError):
+            raise chosen.with_traceback(None)
+        return chosen
+
+    def _answer(self, converted: _Converted, outcome: Outcome) -> dict[str, Any]:
+        if not isinstance(outcome, Written):
+            return _failure(outcome)
+        return {
+            "error_code": 200,
+            "cluster_id": self._cluster,
+            "topic_name": self._topic,
+            "partition_id": outcome.partition,
+            "offset": outcome.offset,
+            "timestamp": time_of(outcome.timestamp),
+            **converted.told,
+        }
+
+
+def _without_schema(kind: str, given: _Data) -> bytes:
+    if given != _Data(given.data, given.type):
+        raise Misfit(f"the type {kind} has no schema and no subject")
+    if kind == "JSON":
+        return compact(given.data)
+    value = value_of(given.data)
+    if kind == "BINARY":
+        return from_base64(value)
+    if kind != "STRING":
+        raise Misfit(f"the type must be one of BINARY, JSON, STRING, {', '.join(_TYPES_WITH_SCHEMA)}")
+    if not isinstance(value, str):
+        raise Misfit("the data of a STRING must be a string")
+    return value.encode()
+
+
+def _choice(topic: str, part: str, kind: str, given: _Data) -> Choice:
+    if bool(kind) != (given.schema is not None):
+        raise Misfit("type and schema go together; leave out both to use schema_id, schema_version or the latest")
+    if sum(each is not None for each in (given.schema, given.schema_id, given.schema_version)) > 1:
+        raise Misfit("only one of schema, schema_id and schema_version can be given")
+    if given.subject is not None and given.subject_name_strategy is not None:
+        raise Misfit("only one of subject and subject_name_strategy can be given")
+    strategy = (given.subject_name_strategy or TOPIC_NAME).upper()
+    if strategy not in _STRATEGIES:
+        raise Misfit(f"subject_name_strategy must be one of {', '.join(_STRATEGIES)}")
+    definition = None if given.schema is None else Definition(given.schema, _TYPES_WITH_SCHEMA[kind])
+    return Choice(topic, part, given.schema_id, definition, given.schema_version, given.subject, strategy)
+
+
+def _failure(error: ApiError | ClientError) -> dict[str, Any]:
+    answer = error if isinstance(error, ApiError) else explained_v3(error)
+    return {"error_code": answer.code, "message": str(answer).encode(errors="replace").decode()}
+
+
+def _lines(answers: Sequence[dict[str, Any]]) -> bytes:
+    return b"".join(msgspec.json.encode(each) + b"\r\n" for each in answers)

@@ -1,0 +1,1 @@
+"""The REST proxy and the commands with schemas, on real nodes."""
