@@ -35,6 +35,8 @@ class Records:
         return map(Record, repeat(partition), self.offsets(), repeat(self.timestamp_type), *columns, repeat(topic))
 
     def part(self: Self, start: int, end: int | None = None) -> Self:
+        if start == 0 and (end is None or end >= len(self._items)):
+            return self
         part = copy(self)
         part._items = self._items[start:end]
         return part
