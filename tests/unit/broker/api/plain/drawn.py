@@ -5,15 +5,21 @@ from __future__ import annotations
 import random
 from typing import Any, Final
 
+from protocol.apis import response_header_version
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
-from protocol.messages.produce import ProduceRequest
+from protocol.messages.header import ResponseHeader
+from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
+from protocol.schema import decode, decode_prefix
 from tests.unit.broker.api.plain.twins import NOW_MS, PARTITIONS, REPLICATED, TOPICS, Twin
 
 PRODUCE_VERSIONS: Final = (3, 5, 7, 8, 9, 10, 12, 13, 13, 13)
 FETCH_VERSIONS: Final = (10, 11, 12, 13, 15, 17, 17, 17, 18)
+NOISE: Final = random.Random(0).randbytes(1 << 17)
+WAIT_MS: Final = 600_000
+"""No request waits so long: the test ends each wait."""
 
 
 class Requests:
@@ -37,10 +43,11 @@ class Requests:
         count, size = draw.choice((1, 1, 1, 2, 5, 30)), draw.choice((0, 10, 100, 1000, 1000, 5000))
         base = NOW_MS - draw.choice((0, 0, 0, 5, 50_000, 50_000 if self.is_tame else 200_000))
         has_key = topic != "compacted" or draw.random() < 0.9
-        records = [
-            Record(offset, base + draw.randrange(-5, 5), b"k" if has_key else None, draw.randbytes(size), [])
-            for offset in range(count)
-        ]
+        records = []
+        for offset in range(count):
+            start = draw.getrandbits(16)
+            value = NOISE[start : start + size]
+            records.append(Record(offset, base + start % 10 - 5, b"k" if has_key else None, value, []))
         fields: dict[str, Any] = {}
         if draw.random() < 0.7:
             key = topic, partition, draw.choice((0, 1))
@@ -59,7 +66,7 @@ class Requests:
 
     def produce(self) -> ProduceRequest:
         draw = self.random
-        request = ProduceRequest(acks=draw.choice((-1, -1, -1, 1)), timeout_ms=1000)
+        request = ProduceRequest(acks=draw.choice((-1, -1, -1, 1)), timeout_ms=WAIT_MS)
         names = ["usual", *REPLICATED] if self.is_tame else [*TOPICS, *REPLICATED]
         for name in draw.sample(names, draw.choice((1, 1, 2))):
             partitions = draw.sample(range(PARTITIONS), draw.choice((1, 1, 2, 3)))
@@ -77,7 +84,7 @@ class Requests:
     def fetch(self) -> FetchRequest:
         draw = self.random
         request = FetchRequest(
-            max_wait_ms=draw.choice((0, 0, 5)),
+            max_wait_ms=draw.choice((0, 0, WAIT_MS)),
             min_bytes=draw.choice((0, 1, 1, 1, 3000)),
             max_bytes=draw.choice((1, 2000, 50_000, 50_000_000)),
             isolation_level=draw.choice((0, 1)),
@@ -103,7 +110,7 @@ class Requests:
     def waiting_fetch(self) -> FetchRequest:
         """For what comes at the ends of logs, or for the time to be up."""
         request = self.fetch()
-        request.max_wait_ms, request.min_bytes, request.session_id, request.session_epoch = 60_000, 1, 0, -1
+        request.max_wait_ms, request.min_bytes, request.session_id, request.session_epoch = WAIT_MS, 1, 0, -1
         for topic in request.topics:
             for each in topic.partitions:
                 each.fetch_offset = self._ends.get((topic.topic, each.partition), 0)
@@ -116,16 +123,25 @@ class Requests:
 
     def _offset(self, name: str, partition: int) -> int:
         end = self._ends.get((name, partition), 0)
-        other = self.random.randrange(end + 1)
+        other = self.random.randrange(max(0, end - 100) if self.random.random() < 0.8 else 0, end + 1)
         return self.random.choice((end, end, max(0, end - 1), other, other if self.is_tame else end + 1))
 
-    def learn(self, twin: Twin, request: FetchRequest | None = None, response: FetchResponse | None = None) -> None:
-        """Takes note of where logs end, and of the session that an answer to a fetch goes on with."""
-        for replica in twin.node.replicas:
-            self._ends[replica.topic_partition] = replica.log.log_end_offset
-        if request is None or request.session_epoch < 0:
-            return
-        if response is None or response.error_code or not response.session_id:
-            self._session = None
-        else:
-            self._session = response.session_id, request.session_epoch + 1
+    def learn(self, twin: Twin, request: ProduceRequest | FetchRequest, answer: bytes, version: int) -> None:
+        """Takes note of where logs end, or of the session that an answer to a fetch goes on with."""
+        if isinstance(request, ProduceRequest):
+            for topic in request.topic_data:
+                for each in topic.partition_data:
+                    if (replica := twin.node.replicas.find(topic.name, each.index)) is not None:
+                        self._ends[topic.name, each.index] = replica.log.log_end_offset
+        elif request.session_epoch >= 0:
+            response = told(answer, request, version)
+            goes_on = response is not None and not response.error_code and response.session_id
+            self._session = (response.session_id, request.session_epoch + 1) if goes_on else None
+
+
+def told(answer: bytes, request: ProduceRequest | FetchRequest, version: int) -> Any:
+    if not answer:
+        return None
+    cls: Any = FetchResponse if isinstance(request, FetchRequest) else ProduceResponse
+    _, position = decode_prefix(ResponseHeader, response_header_version(cls.SPEC.key, version), answer[:16], 4)
+    return decode(cls, version, answer, position)

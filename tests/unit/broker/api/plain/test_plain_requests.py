@@ -1,38 +1,31 @@
 """Plain requests end as all others do: two nodes get the same drawn requests, and one of them knows no short way.
 
-Answers, files, state and counters have to be equal. `--drawn-rounds 5000` sends a million requests."""
+Answers, files, state and counters have to be equal. `--drawn-rounds 834` sends a million requests."""
 
 from __future__ import annotations
 
+import shutil
 from collections import Counter
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from broker.api.dispatch import ServedApi
-from protocol.apis import response_header_version
-from protocol.messages.fetch import FetchRequest, FetchResponse
-from protocol.messages.header import ResponseHeader
-from protocol.messages.produce import ProduceResponse
 from protocol.records.walk import NATIVE
-from protocol.schema import decode, decode_prefix
 from tests.support.needs import needs
 from tests.support.wire import frame
-from tests.unit.broker.api.plain.drawn import FETCH_VERSIONS, PRODUCE_VERSIONS, Requests
-from tests.unit.broker.api.plain.twins import Twin, twins
+from tests.unit.broker.api.plain.drawn import FETCH_VERSIONS, PRODUCE_VERSIONS, Requests, told
+from tests.unit.broker.api.plain.twins import Time, Twin, twins
 
-REQUESTS = 160
-WAITING_EVERY = 4
-"""Beside every so many requests one is produced while a fetch waits."""
-
-
-def told(answer: bytes, request: Any, version: int) -> Any:
-    if not answer:
-        return None
-    cls: Any = FetchResponse if isinstance(request, FetchRequest) else ProduceResponse
-    _, position = decode_prefix(ResponseHeader, response_header_version(cls.SPEC.key, version), answer[4:], 0)
-    return decode(cls, version, answer[4:], position)
+REQUESTS = 600
+"""For each pair of nodes."""
+WAITING_EVERY = 6
+"""Of so many requests, one is a fetch that waits, and one is produced meanwhile."""
+STATE_EVERY = 60
+PAUSES_S = (0, 0, 0, 0.1, 3)
+"""Between requests. Clients use up their quotas and get them back."""
 
 
 def count_short(twin: Twin, counts: Counter[str]) -> None:
@@ -53,39 +46,58 @@ def count_short(twin: Twin, counts: Counter[str]) -> None:
         counted(twin.node.dispatcher.served[key])
 
 
+async def ask_both(short: Twin, general: Twin, drawn: Requests, number: int) -> None:
+    request: Any
+    if drawn.random.random() < 0.5:
+        request, version = drawn.produce(), drawn.random.choice(PRODUCE_VERSIONS)
+    else:
+        request, version = drawn.fetch(), drawn.random.choice(FETCH_VERSIONS)
+    data, refuses = frame(request, version, number), drawn.random.random() < 0.02
+    answer, expected = await short.ask(data, refuses=refuses), await general.ask(data, refuses=refuses)
+    if answer != expected:  # Messages show better than bytes where they differ.
+        assert told(answer, request, version) == told(expected, request, version), (number, version, request)
+    assert answer == expected, (number, version, request)
+    drawn.learn(general, request, expected, version)
+
+
+async def pass_through_both(short: Twin, general: Twin, drawn: Requests, number: int) -> None:
+    waiting, produced = drawn.waiting_fetch(), drawn.produce()
+    both = frame(waiting, 17, number), frame(produced, 13, number)
+    passed, expected = await short.pass_through(*both), await general.pass_through(*both)
+    if passed != expected:
+        assert told(passed[0], waiting, 17) == told(expected[0], waiting, 17), (number, waiting, produced)
+    assert passed == expected, (number, waiting, produced)
+    drawn.learn(general, waiting, expected[0], 17)
+    drawn.learn(general, produced, expected[1], 13)
+
+
 @pytest.mark.parametrize("is_secured", [False, True])
 async def test_they_end_as_all_others(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int, is_secured: bool
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    record_property: Callable[[str, object], None],
+    seed: int,
+    is_secured: bool,
 ) -> None:
     needs(NATIVE, "the compiled helper (tools/build_native.py)")
-    async with twins(tmp_path, monkeypatch, is_secured=is_secured) as (short, general):
-        counts: Counter[str] = Counter()
+    time, sent = Time(), 0
+    counts: Counter[str] = Counter()
+    async with twins(tmp_path, monkeypatch, time, is_secured=is_secured) as (short, general):
         count_short(short, counts)
         drawn = Requests(seed, {name: each.id for name, each in short.node.metadata.image.topics.by_name.items()})
-        for number in range(REQUESTS):
-            request: Any
-            if drawn.random.random() < 0.5:
-                request, version = drawn.produce(), drawn.random.choice(PRODUCE_VERSIONS)
+        while sent < REQUESTS:
+            time.now_s += drawn.random.choice(PAUSES_S)
+            if sent % WAITING_EVERY:
+                await ask_both(short, general, drawn, sent)
+                sent += 1
             else:
-                request, version = drawn.fetch(), drawn.random.choice(FETCH_VERSIONS)
-            data, refuses = frame(request, version, number), drawn.random.random() < 0.02
-            answers = [await each.ask(data, refuses=refuses) for each in (short, general)]
-            responses = [told(answer, request, version) for answer in answers]
-            assert responses[0] == responses[1], (number, version, request)
-            assert answers[0] == answers[1], (number, version, request)
-            if isinstance(request, FetchRequest):
-                drawn.learn(general, request, responses[1])
-            else:
-                drawn.learn(general)
-            if number % WAITING_EVERY == 0:
-                waiting, produced = drawn.waiting_fetch(), drawn.produce()
-                both = frame(waiting, 17, number), frame(produced, 13, number)
-                passed = [await each.pass_through(*both) for each in (short, general)]
-                assert told(passed[0][0], waiting, 17) == told(passed[1][0], waiting, 17), (number, waiting, produced)
-                assert passed[0] == passed[1], (number, waiting, produced)
-                drawn.learn(general, waiting, told(passed[1][0], waiting, 17))
-            if number % 40 == 0:
-                assert list(short.state()) == list(general.state()), (number, version, request)
-        assert list(short.state()) == list(general.state())
-    least = REQUESTS // (6 if drawn.is_tame and not is_secured else 20)
+                await pass_through_both(short, general, drawn, sent)
+                sent += 2
+            if sent % STATE_EVERY == 0:
+                assert list(short.state()) == list(general.state()), sent
+        for ours, expected in zip(short.files(), general.files(), strict=True):
+            assert ours == expected
+    shutil.rmtree(tmp_path)  # A million requests would fill a disk.
+    least = REQUESTS // (8 if drawn.is_tame else 20)
     assert min(counts["produce"], counts["fetch"]) > least, counts
+    record_property("drawn", {"requests": sent, **counts})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -11,6 +12,7 @@ from typing import Any, Final
 
 import pytest
 
+from broker.environment.environment import SystemClock
 from broker.network.server.connection import Connection
 from broker.security.authorizer import Authorizer
 from protocol.acls import Operation, PatternType, Permission, ResourceType
@@ -18,6 +20,7 @@ from protocol.apis import FETCH, PRODUCE
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.metadata.security import AccessControlEntryRecord
+from storage import files
 from tests.support.quotas import quota_record
 from tests.unit.broker.mini_node import MiniNode, mini_node
 
@@ -36,6 +39,9 @@ REPLICATED: Final = {"pair": [1, FOLLOWER], "lonely": [1]}
 """Topics with a follower, and who is in sync."""
 FORBIDDEN: Final = "strict"
 """What nobody may read or write where there are rights."""
+SETTINGS: Final = {"connections.max.idle.ms": "-1"}
+"""A timer of the loop closes idle connections, and that follows the machine's time."""
+TURNS_TO_WAKE: Final = 8
 
 
 class Answers:
@@ -70,32 +76,26 @@ class Answers:
     abort = close
 
 
-class Twin:
-    """A node with one connection, over which no socket is needed."""
+class Time:
+    """The clock of both nodes. It moves only between requests, so the speed of the machine changes no answer."""
+
+    def __init__(self) -> None:
+        self.now_s = 1000.0
+
+    def monotonic(self) -> float:
+        return self.now_s
+
+
+class Line:
+    """A connection for which no socket is needed."""
 
     def __init__(self, node: MiniNode) -> None:
-        self.node = node
-        self.reconnect()
-
-    def reconnect(self) -> None:
         self.answers = Answers()
-        self.connection = Connection(self.node.server, "PLAINTEXT")
+        self.connection = Connection(node.server, "PLAINTEXT")
         self.connection.connection_made(self.answers)  # type: ignore[arg-type]
 
-    def follow(self, *, refuses: bool) -> None:
-        """Has the follower fetch all there is, or ends what waits for it."""
-        for replica in self.node.replicas:
-            if refuses:
-                replica.high_watermark_waiters.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            elif replica.state.followers:
-                end = replica.log.log_end_offset
-                replica.state.followers[FOLLOWER].record_fetch(end, 0, self.node.clock.monotonic(), end, 0)
-                replica.advance_high_watermark()
-
-    async def ask(self, frame: bytes, *, refuses: bool = False) -> bytes:
-        """Returns the answer; nothing if the node hangs up."""
-        answers = self.answers
-        answers.data.clear()
+    def send(self, frame: bytes) -> None:
+        self.answers.data.clear()
         rest = memoryview(frame)
         while rest:
             place = self.connection.get_buffer(-1)
@@ -103,36 +103,87 @@ class Twin:
             place[:count] = rest[:count]
             self.connection.buffer_updated(count)
             rest = rest[count:]
-        async with asyncio.timeout(60):
-            while not answers.is_closed and len(answers.data) < 4 + int.from_bytes(answers.data[:4] or b"\1", "big"):
-                await asyncio.sleep(0)
-                self.follow(refuses=refuses)
-        self.follow(refuses=False)  # How long the answer took must not count for what comes next.
-        if answers.is_closed or self.connection._throttle is not None:
-            self.connection.connection_lost(None)
-            self.reconnect()
-        return b"" if answers.is_closed else bytes(answers.data)
 
-    async def pass_through(self, waiting: bytes, produced: bytes) -> tuple[bytes, bytes]:
-        """Has a fetch wait on a connection of its own until something is produced or its time is up, and returns both
-        answers."""
-        other = Twin(self.node)
-        fetched = asyncio.ensure_future(other.ask(waiting))
-        await _pass()
-        answer = await self.ask(produced)
-        await _pass()
-        for replica in self.node.replicas:
-            for fetch in list(replica.fetches):
-                self.node.replicas._make_ready(fetch)  # as its timer does
-        return await fetched, answer
+    @property
+    def is_answered(self) -> bool:
+        data = self.answers.data
+        return self.answers.is_closed or len(data) >= 4 + int.from_bytes(data[:4] or b"\1", "big")
+
+    async def settle(self) -> None:
+        """Returns when the request is answered, or waits for records, followers or its time."""
+        while not (self.is_answered or self.connection.awaited):
+            await asyncio.sleep(0)
+
+
+class Twin:
+    """A node with a connection for any request, and one for fetches that wait for records."""
+
+    def __init__(self, node: MiniNode) -> None:
+        self.node = node
+        self._lines = [Line(node), Line(node)]
+        self._replicas = list(node.replicas)
+        self._followed = [replica for replica in self._replicas if replica.state.followers]
+
+    async def ask(self, frame: bytes, *, refuses: bool = False) -> bytes:
+        """Returns the answer; nothing if the node hangs up. With `refuses`, a wait for followers ends in an error."""
+        await self._start(0, frame, refuses=refuses)
+        if not self._lines[0].is_answered:
+            self._end_waits()
+        return await self._answer(0)
+
+    async def pass_through(self, waiting: bytes, produced: bytes) -> tuple[bytes, bytes, bool]:
+        """Produces while a fetch waits. Returns both answers, and whether the fetch had to wait until its time was
+        up."""
+        await self._start(1, waiting)
+        await self._start(0, produced)
+        answer = await self._answer(0)
+        for _ in range(TURNS_TO_WAKE):
+            if self._lines[1].is_answered:
+                break
+            await asyncio.sleep(0)
+        has_expired = self._end_waits()
+        return await self._answer(1), answer, has_expired
+
+    async def _start(self, index: int, frame: bytes, *, refuses: bool = False) -> None:
+        """Sends a request, and has the follower fetch all that it has appended."""
+        self._lines[index].send(frame)
+        await self._lines[index].settle()
+        for replica in self._followed:
+            if refuses:
+                replica.high_watermark_waiters.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            follower, end = replica.state.followers[FOLLOWER], replica.log.log_end_offset
+            if follower.log_end_offset != end:
+                follower.record_fetch(end, 0, self.node.clock.monotonic(), end, 0)
+                replica.advance_high_watermark()
+
+    def _end_waits(self) -> bool:
+        """Does what the timers of waiting fetches do. Returns whether any was waiting."""
+        fetches = {fetch for replica in self._replicas if replica.fetches for fetch in replica.fetches}
+        for fetch in fetches:
+            self.node.replicas._make_ready(fetch)
+        return bool(fetches)
+
+    async def _answer(self, index: int) -> bytes:
+        line = self._lines[index]
+        while not line.is_answered:
+            await asyncio.sleep(0)
+        if line.answers.is_closed or line.connection._throttle is not None:
+            line.connection.connection_lost(None)
+            self._lines[index] = Line(self.node)
+        return b"" if line.answers.is_closed else bytes(line.answers.data)
+
+    def files(self) -> Iterator[tuple[Any, int, bytes]]:
+        """Yields the bytes of every segment."""
+        for replica in self._replicas:
+            for segment in replica.log.segments:
+                yield replica.topic_partition, segment.base_offset, bytes(segment.file().pread(segment.size, 0))
 
     def state(self) -> Iterator[Any]:
-        """Yields all that requests change."""
+        """Yields all that requests change, but for the files."""
         for replica in self.node.replicas:
             log, segment = replica.log, replica.log.active
             yield replica.topic_partition, log.log_end_offset, log.high_watermark, log.log_start_offset
             yield [each.base_offset for each in log.segments], segment.size, segment.max_timestamp_and_offset()
-            yield bytes(segment.file().pread(segment.size, 0))
             yield list(segment.offset_index.positions), list(segment.offset_index.relative_offsets)
             yield list(segment.time_index.timestamps), segment.bytes_since_index_entry, segment.first_timestamp
             for producer_id, entry in log.producer_state.producers.items():
@@ -153,28 +204,28 @@ class Twin:
             yield authorizer.allowed, authorizer.denied
 
 
-async def _pass() -> None:
-    """Lets the loop do all that is to be done now."""
-    for _ in range(8):
-        await asyncio.sleep(0)
-
-
 @asynccontextmanager
-async def twins(directory: Path, patch: pytest.MonkeyPatch, *, is_secured: bool) -> AsyncIterator[tuple[Twin, Twin]]:
+async def twins(
+    directory: Path, patch: pytest.MonkeyPatch, time: Time, *, is_secured: bool
+) -> AsyncIterator[tuple[Twin, Twin]]:
     """The first of them answers plain requests in the short way."""
+    # Before the nodes are made: some of their parts keep the function.
+    patch.setattr(SystemClock, "monotonic", time.monotonic)
+    patch.setattr(SystemClock, "wall_ms", lambda _: NOW_MS)
+    patch.setattr(os, "fsync", lambda _: None)
+    patch.setattr(files, "sync_data", lambda _: None)
     async with AsyncExitStack() as stack:
         nodes = []
         for name in ("short", "general"):
             (directory / name).mkdir()
-            node = await stack.enter_async_context(mini_node(directory / name))
+            node = await stack.enter_async_context(mini_node(directory / name, SETTINGS))
             drawn = random.Random(1)
             patch.setattr(node.random, "uuid", lambda drawn=drawn: drawn.randbytes(16))
             patch.setattr(node.random, "randrange", drawn.randrange)
-            patch.setattr(node.clock, "wall_ms", lambda: NOW_MS)
             node.port = 9092  # Answers may name it.
             await node.publish(node.registration())
             if is_secured:
-                await _secure(node, patch)
+                await _secure(node)
             for topic, configs in TOPICS.items():
                 await node.create_topic(topic, PARTITIONS, configs=configs)
             for topic, isr in REPLICATED.items():
@@ -188,9 +239,8 @@ async def twins(directory: Path, patch: pytest.MonkeyPatch, *, is_secured: bool)
         yield Twin(nodes[0]), Twin(nodes[1])
 
 
-async def _secure(node: MiniNode, patch: pytest.MonkeyPatch) -> None:
+async def _secure(node: MiniNode) -> None:
     """Sets rights, and quotas that clients now and then exceed."""
-    patch.setattr(node.clock, "monotonic", lambda: 1000.0)
     node.services.authorizer = authorizer = Authorizer(())
     node._quorum.loader.install(authorizer)
     await node.publish(
@@ -205,7 +255,7 @@ async def _secure(node: MiniNode, patch: pytest.MonkeyPatch) -> None:
                 operation=Operation.ALL,
                 permission_type=Permission.ALLOW,
             )
-            for number, topic in enumerate({*TOPICS, *REPLICATED} - {FORBIDDEN})
+            for number, topic in enumerate(sorted({*TOPICS, *REPLICATED} - {FORBIDDEN}))
         ),
         quota_record("producer_byte_rate", 20_000.0, user=None),
         quota_record("consumer_byte_rate", 200_000.0, user=None),
