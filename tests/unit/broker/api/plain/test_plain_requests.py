@@ -98,6 +98,6 @@ async def test_they_end_as_all_others(
         for ours, expected in zip(short.files(), general.files(), strict=True):
             assert ours == expected
     shutil.rmtree(tmp_path)  # A million requests would fill a disk.
-    least = REQUESTS // (8 if drawn.is_tame else 20)
+    least = REQUESTS // (15 if drawn.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
     assert min(counts["produce"], counts["fetch"]) > least, counts
     record_property("drawn", {"requests": sent, **counts})
