@@ -10,13 +10,12 @@ from gateway.http.api import Api, ApiError, Request, Routes
 from gateway.http.logins import Logins
 from gateway.http.service import Service, Surroundings
 from gateway.http.visitors import Visitors
-from gateway.registry.calls.call import CONTEXT
+from gateway.registry.calls.call import take_context
 from gateway.registry.calls.table import TABLE, Row, Way
 from gateway.registry.cluster.rights import Rights
 from gateway.registry.options import KEYS, options_of
 from gateway.registry.registry import Registry
 from gateway.registry.state import errors
-from gateway.registry.state.subjects import context_named
 from protocol.errors import ErrorCode
 
 __all__ = ["KEYS", "registry_of"]
@@ -56,9 +55,7 @@ class _Door:
             self._visitors.close()
 
     async def answer(self, request: Request) -> Any:
-        path = request.path
-        if len(path) > 2 and path[0] == "contexts":
-            request.names[CONTEXT], request.path = context_named(path[1]), path[2:]
+        take_context(request)
         return await self._routes(request)
 
     async def _let_in(self, row: Row, request: Request) -> Any:

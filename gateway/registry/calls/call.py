@@ -14,13 +14,20 @@ from gateway.registry.state.drafts import Offer
 from gateway.registry.state.finding import LATEST
 from gateway.registry.state.records import NUMBER_MAX, Version
 from gateway.registry.state.state import State
-from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_of, joined, within
+from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_named, context_of, joined, within
 from schemas import InvalidSchema
 
 T = TypeVar("T")
 
 CONTEXT: Final = "context"
 TAKES_NEW_FIELDS: Final = "confluent-accept-unknown-properties"
+
+
+def take_context(request: Request) -> None:
+    """Takes `/contexts/{context}` from the front of the path, where any call may have it."""
+    path = request.path
+    if len(path) > 2 and path[0] == "contexts":
+        request.names[CONTEXT], request.path = context_named(path[1]), path[2:]
 
 
 class Call:

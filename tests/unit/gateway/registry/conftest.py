@@ -1,0 +1,10 @@
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.gateway.registry.in_memory import InMemory
+
+
+@pytest.fixture
+def registry() -> InMemory:
+    return InMemory()
