@@ -150,7 +150,7 @@ def _parsed(status: int, data: bytes) -> Any:
         answer = json.loads(data)
     except (ValueError, RecursionError):
         answer = None
-    if status == http.client.OK and answer is not None:
+    if status == http.client.NO_CONTENT or (status == http.client.OK and answer is not None):
         return answer
     if isinstance(answer, dict) and isinstance(answer.get("error_code"), int):
         raise RegistryRefused(status, answer["error_code"], str(answer.get("message", f"error {status}")))

@@ -65,15 +65,17 @@ class RegistryProcess:
         self.process: subprocess.Popen[bytes] | None = None
         self._bootstrap = bootstrap
 
-    def start(self) -> RegistryProcess:
+    def spawn(self) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-m", "barnabas", "registry", "-b", self._bootstrap, "--port", str(self.port)]
         command += [f"--override={key}={value}" for key, value in self.properties.items()]
-        starts = self.log_text().count("Server started")
         with self.log_file.open("ab") as log:
-            self.process = process = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log)
-        wait_until(
-            lambda: self.log_text().count("Server started") > starts or process.poll() is not None, "the registry"
-        )
+            self.process = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log)
+        return self.process
+
+    def start(self) -> RegistryProcess:
+        starts = self.log_text().count("Server started")
+        process = self.spawn()
+        wait_until(lambda: self.log_text().count("Server started") > starts or process.poll() is not None)
         assert process.poll() is None, self.log_text()
         return self
 
