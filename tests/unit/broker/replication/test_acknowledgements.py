@@ -88,7 +88,8 @@ async def test_in_sync_replicas_that_go_while_the_rest_of_a_request_is_written(
     async with connected(node) as client:
         client.send(produce_request({("t", 0): batch(b"x"), ("t", 1): batch(b"y")}, timeout_ms=20_000), 12)
         await until(lambda: first.log.high_watermark == 1, "all have the first batch")
-        cluster.commits_proposals = False
+        # A follower's next fetch would propose it again, and a proposed replica counts for the acknowledgement.
+        monkeypatch.setattr(node.replicas, "_propose_isr", lambda replica, isr: None)
         await cluster.change("t", isr=[1])
         go_on.set()
         answer = await client.receive(ProduceResponse, 12)
