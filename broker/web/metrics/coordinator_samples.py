@@ -15,7 +15,7 @@ from broker.coordinator.groups.group import GroupKind
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.transactions.transaction import TransactionState
 from broker.web.metrics.end_offsets import EndOffsets, Ends
-from broker.web.metrics.page import Columns, Samples, Slices, labels_text
+from broker.web.metrics.page import Columns, Samples, Slices, partition_labels
 from broker.web.metrics.recent import EarlierPages
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _CONSUMER_STATES: Final = ("Empty", "Assigning", "Reconciling", "Stable", "Dead")
 _COORDINATOR: Final = "kafka_server_group_coordinator_metrics_"
 _GROUP_SUMS: Final = ("kafka_consumergroup_current_offset_sum", "kafka_consumergroup_lag_sum")
-_OFFSET_LABELS: Final = ("consumergroup", "topic", "partition")
+_OFFSET_LABELS: Final = ("consumergroup", "topic")
 
 
 async def group_samples(
@@ -125,8 +125,9 @@ async def _lag(
     offset_column, lag_column = columns
     _, topic = group_and_topic
     offset_sum, lag_sum, knows_all = 0, 0, True
+    labels_of = partition_labels(_OFFSET_LABELS, group_and_topic)
     for partition, offset in committed:
-        labels = labels_text(_OFFSET_LABELS, (*group_and_topic, str(partition)))
+        labels = labels_of(partition)
         offset_column.add(labels, (offset,))
         offset_sum += offset
         replica = replicas.find(topic, partition)

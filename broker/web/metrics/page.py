@@ -1,6 +1,6 @@
 """The page that Prometheus reads: written in slices, so that nothing else waits for it, and never copied as a whole.
 
-Each sample becomes its line's text at once: with ten thousand partitions there are some hundred thousand. The lines of
+Samples become text soon, because ten thousand partitions have some hundred thousand. The lines of
 a metric are joined every few hundred, and handed to the socket as these blocks. A metric's further names
 (`further_names.py`) get the same lines. A slice works for a few milliseconds and then leaves the loop to others for as
 long. What a page may hold is bounded: samples beyond that are left out and counted.
@@ -12,6 +12,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from itertools import accumulate
+from operator import concat
 from typing import Final, TypeVar
 
 from broker.environment.counters import BOUNDS_S, Durations
@@ -24,6 +25,7 @@ T = TypeVar("T")
 SLICE_S: Final = 0.003
 PAGE_BYTES_MAX: Final = 32 * 1024 * 1024
 LINES_PER_BLOCK: Final = 500
+ROWS_PER_BLOCK: Final = 250
 
 ALL_TOPICS: Final = ""
 """Stands in place of a topic, in the series for all topics together."""
@@ -74,6 +76,7 @@ class Samples:
         further_names = further_names or {}
         self._families = {name: _Family(metric, further_names.get(name, ())) for name, metric in METRICS.items()}
         self._room_bytes = room_bytes
+        self._tables: list[Columns] = []
         self.dropped = 0
 
     def add(self, name: str, value: float, *labels: str) -> None:
@@ -100,6 +103,8 @@ class Samples:
 
     def blocks(self) -> list[bytes]:
         """Returns the page, in the order of the table. It may be called once."""
+        while self._tables:
+            self._tables.pop().fold()
         return [block for family in self._families.values() for block in family.text()]
 
 
@@ -111,6 +116,9 @@ class Columns:
         self._families = families
         self._names_size = sum(family.name_size * family.name_count for family in families)
         self._name_count = sum(family.name_count for family in families)
+        self._labels: list[str] = []
+        self._rows: list[Sequence[int]] = []
+        samples._tables.append(self)
 
     def add(self, labels: str, values: Sequence[int]) -> None:
         """Adds a row. `labels` are written as `labels_text` does it."""
@@ -121,11 +129,21 @@ class Columns:
             samples.dropped += self._name_count
             return
         samples._room_bytes -= size
-        for family, value in zip(self._families, values, strict=True):
-            lines = family.lines
-            lines.append(f"{labels} {value}\n")
-            if len(lines) >= LINES_PER_BLOCK:
-                family.fold()
+        self._labels.append(labels)
+        self._rows.append(values)
+        if len(self._rows) >= ROWS_PER_BLOCK:
+            self.fold()
+
+    def fold(self) -> None:
+        """Makes lines of the rows, column by column. Most columns have few different values."""
+        if not self._rows:
+            return
+        for family, column in zip(self._families, zip(*self._rows, strict=True), strict=True):
+            texts = {value: f" {value:d}\n" for value in set(column)}
+            family.lines += map(concat, self._labels, map(texts.__getitem__, column))
+            family.fold()
+        self._labels.clear()
+        self._rows.clear()
 
 
 class _Family:
@@ -183,6 +201,11 @@ def labels_text(names: Sequence[str], values: Sequence[str]) -> str:
     if not names:
         return ""
     return "{" + ",".join([f'{name}="{_label_value(value)}"' for name, value in zip(names, values, strict=True)]) + "}"
+
+
+def partition_labels(names: Sequence[str], values: Sequence[str]) -> Callable[[int], str]:
+    """Returns a function that writes these labels, and a partition behind them."""
+    return (labels_text(names, values)[:-1].replace("%", "%%") + ',partition="%d"}').__mod__
 
 
 def _label_value(text: str) -> str:

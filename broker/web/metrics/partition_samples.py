@@ -6,20 +6,20 @@ partition are written once for all of its lines.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections.abc import Callable
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.counters import TopicStats
 from broker.metadata.image import MetadataImage
 from broker.metadata.partitions import PartitionRegistration
 from broker.replication.replica import Replica
-from broker.web.metrics.page import Columns, Samples, Slices, labels_text
+from broker.web.metrics.page import Columns, Samples, Slices, labels_text, partition_labels
 from storage.validation import InvalidRecords
 
 if TYPE_CHECKING:
     from broker.node.node import Node
 
-PARTITION_LABELS: Final = ("topic", "partition")
 FETCHER_CLIENT_ID: Final = "Replica"
 
 _TOPIC: Final = "kafka_server_brokertopicmetrics_"
@@ -75,7 +75,7 @@ _REPLICA_COUNTS: Final = (
 
 
 async def topic_samples(node: Node, samples: Samples, slices: Slices) -> None:
-    for replica in list(node.broker.replicas):
+    for replica in [each for each in node.broker.replicas if each.resting]:
         replica.note_fetches()
         await slices.pause()
     topics_stats = node.broker.replicas.topics_stats
@@ -102,11 +102,12 @@ def _topic(columns: Columns, labels: str, stats: TopicStats) -> None:
 async def replica_samples(node: Node, samples: Samples, slices: Slices, wall_ms: int) -> None:
     manager = node.broker.replicas
     image = node.quorum.cache.image
-    counts: Counter[str] = Counter()
+    counts = dict.fromkeys(_REPLICA_COUNTS, 0)
     columns, leader_columns = samples.columns(_REPLICA_METRICS), samples.columns(_LEADER_METRICS)
+    labels_of = cache(_labels_of)
     for replica in list(manager):
         name = replica.topic_partition
-        labels = labels_text(PARTITION_LABELS, (name.topic, str(name.partition)))
+        labels = labels_of(name.topic)(name.partition)
         columns.add(labels, _replica(replica, counts))
         log = replica.log
         counts["produceridcount"] += len(log.producer_state.producers)
@@ -134,14 +135,18 @@ async def replica_samples(node: Node, samples: Samples, slices: Slices, wall_ms:
     samples.add("kafka_server_alterlogdirsreplication_byte_rate", quotas.moves.byte_rate)
 
 
-def _replica(replica: Replica, counts: Counter[str]) -> tuple[int, ...]:
+def _labels_of(topic: str) -> Callable[[int], str]:
+    return partition_labels(("topic",), (topic,))
+
+
+def _replica(replica: Replica, counts: dict[str, int]) -> tuple[int, ...]:
     """Returns the values of a replica, in the order of _REPLICA_METRICS."""
     state, log = replica.state, replica.log
     leads = state.is_leader
     in_sync, replicas = (len(state.isr), len(state.replicas)) if leads else (0, 0)
-    under = int(in_sync < replicas)
-    under_min = int(state.is_under_min_isr)
-    at_min = int(leads and in_sync == state.effective_min_insync_replicas)
+    under = in_sync < replicas
+    under_min = state.is_under_min_isr
+    at_min = leads and in_sync == state.effective_min_insync_replicas
     counts["leadercount"] += leads
     counts["underreplicatedpartitions"] += under
     counts["underminisrpartitioncount"] += under_min
@@ -179,14 +184,14 @@ async def cluster_samples(samples: Samples, slices: Slices, image: MetadataImage
         partitions += len(topic.partitions)
         if is_broker:
             samples.add("kafka_topic_partitions", len(topic.partitions), name)
+        labels = _labels_of(name)
         for index, partition in topic.partitions.items():
             leader, replicas, in_sync = partition.leader, len(partition.replicas), len(partition.isr)
             is_preferred = leader == partition.replicas[0]
             offline += leader < 0
             imbalanced += not is_preferred
             if is_broker:
-                labels = labels_text(PARTITION_LABELS, (name, str(index)))
-                columns.add(labels, (leader, replicas, in_sync, int(is_preferred), int(in_sync < replicas)))
+                columns.add(labels(index), (leader, replicas, in_sync, is_preferred, in_sync < replicas))
             await slices.pause()
     prefix = "kafka_controller_kafkacontroller_"
     samples.add(f"{prefix}activebrokercount", len(brokers) - fenced)
