@@ -28,7 +28,7 @@ from typing import Any
 import psutil
 
 from bench.clusters import Cluster, Node
-from bench.results import commit, median_and_spread
+from bench.results import commit, median_and_spread, server_title
 from bench.servers import cpu_clock_s
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -37,6 +37,7 @@ from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersRes
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support.apache_kafka import MEASURED
+from tests.support.kafka_peer import VERSION
 from tests.support.wire import ask
 
 NODES = 3
@@ -49,7 +50,7 @@ JVM = ("-Xms1g", "-Xmx1g", *MEASURED)
 """Apache Kafka's own default."""
 DATA = Path(__file__).with_name("partitions.json")
 PAGE = Path(__file__).with_name("PARTITIONS.md")
-SERVERS = {"barnabas": "Barnabas", "kafka": "Apache Kafka 4.3.1"}
+SERVERS = ("barnabas", "kafka")
 
 Partition = tuple[str, int]
 Measured = dict[str, Any]
@@ -159,7 +160,7 @@ def measure(name: str, partitions: int, failovers: int, idle_s: float) -> Measur
             measured["failover"].append(failover_s)
             measured["return"].append(return_s)
         when = time.strftime("%Y-%m-%d", time.gmtime())
-        return {**measured, "date": when, "commit": commit(), "load": round(os.getloadavg()[0], 1)}
+        return {**measured, "date": when, "commit": commit(), "kafka": VERSION, "load": round(os.getloadavg()[0], 1)}
     finally:
         cluster.kill()
         shutil.rmtree(directory, ignore_errors=True)
@@ -218,16 +219,16 @@ def save(results: dict[str, dict[str, Measured]]) -> None:
 def page(results: dict[str, dict[str, Measured]]) -> str:
     lines = [HEADER]
     for partitions in sorted(results, key=int):
-        for name, title in SERVERS.items():
+        for name in SERVERS:
             if name in results[partitions]:
-                lines.append(_line(int(partitions), title, results[partitions][name]))
+                lines.append(_line(int(partitions), name, results[partitions][name]))
     return "\n".join(lines) + "\n"
 
 
-def _line(partitions: int, title: str, found: Measured) -> str:
+def _line(partitions: int, server: str, found: Measured) -> str:
     columns = [
         f"{partitions:,}",
-        title,
+        server_title(server, [found]),
         f"{found['created']:.1f} s",
         f"{statistics.mean(found['idle']):.1f} %",
         f"{statistics.mean(found['memory']):.0f} MB",
@@ -264,7 +265,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         for name in options.servers:
             found = measure(name, partitions, options.failovers, options.idle)
             results.setdefault(str(partitions), {})[name] = found
-            sys.stdout.write(_line(partitions, SERVERS[name], found) + "\n")
+            sys.stdout.write(_line(partitions, name, found) + "\n")
             sys.stdout.flush()
             if options.write:
                 save(results)

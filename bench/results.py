@@ -17,6 +17,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from bench.row import Figure, Row
+from tests.support.kafka_peer import VERSION
 
 DATA = Path(__file__).with_name("results.json")
 PAGE = Path(__file__).with_name("RESULTS.md")
@@ -29,6 +30,7 @@ class Conditions:
     rounds: int
     scale: float
     python: str
+    kafka: str
     cores: int
     load: float
     """Of the machine in the minute before the row: what else was running."""
@@ -41,9 +43,17 @@ class Conditions:
             rounds=rounds,
             scale=scale,
             python=python_build(),
+            kafka=VERSION,
             cores=os.cpu_count() or 1,
             load=round(os.getloadavg()[0], 1),
         )
+
+
+def server_title(server: str, measured: Iterable[Mapping[str, object]]) -> str:
+    """Names a server. Apache Kafka gets the versions with which these were measured."""
+    if server == "barnabas":
+        return "Barnabas"
+    return f"Apache Kafka {' and '.join(sorted({str(each['kafka']) for each in measured}))}"
 
 
 def python_build() -> str:
@@ -90,7 +100,7 @@ class Results:
 
     def page(self, rows: Iterable[Row]) -> str:
         """The table, with the rows in their order."""
-        lines = ["| what | unit | Barnabas | Apache Kafka 4.3.1 | ratio | bar | holds | measured |"]
+        lines = ["| what | unit | Barnabas | Apache Kafka | ratio | bar | holds | measured |"]
         lines.append("|---|---|---:|---:|---:|---:|---|---|")
         conditions: dict[tuple[object, ...], int] = {}
         for row in rows:
@@ -106,12 +116,13 @@ class Results:
 
 def _conditions(known: Mapping[str, object]) -> tuple[object, ...]:
     date = str(known["date"])[:10]
-    return (date, known["commit"], known["rounds"], known["scale"], known["python"], known["cores"])
+    return (date, known["commit"], known["rounds"], known["scale"], known["python"], known["kafka"], known["cores"])
 
 
 def _sentence(known: tuple[object, ...]) -> str:
-    date, at, rounds, scale, python, cores = known
-    return f"{date}, commit {at}: {rounds} rounds, scale {scale}, Python {python}, {cores} cores."
+    date, at, rounds, scale, python, kafka, cores = known
+    servers = f"commit {at} on Python {python}, beside Apache Kafka {kafka}"
+    return f"{date}, {servers}: {rounds} round{'' if rounds == 1 else 's'}, scale {scale}, {cores} cores."
 
 
 def _line(what: str, figure: Figure, known: Mapping[str, object], name: str, note: int) -> str:

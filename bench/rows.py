@@ -28,7 +28,8 @@ LINES: Final = 30_000
 """A round of counting words: 100 B each, some fifteen words."""
 
 CPU_BAR: Final = 0.35
-"""Of Apache Kafka's processor time, for records that are not compressed."""
+"""Of Apache Kafka's processor time, on every row that produces or consumes records that are not compressed."""
+LZ4_CPU_BAR: Final = 0.6
 
 TRANSACTIONS: Final = {1: 2000, 10: 2000, 1000: 400}
 """Records of each, 100 B, to how many there are in a round."""
@@ -51,7 +52,7 @@ def _throughput_row(size_name: str, producer: str, partitions: int, servers: Ser
     """A new topic is filled and then read once from its beginning."""
     size, count = SIZES[size_name]
     settings = [f"{key}={value}" for key, value in PRODUCERS[producer].items()]
-    cpu_bar = 0.6 if producer == "lz4" else CPU_BAR
+    cpu_bar = LZ4_CPU_BAR if producer == "lz4" else CPU_BAR
 
     def measure(job: Job) -> Figures:
         records = int(count * job.scale)
@@ -117,7 +118,7 @@ def _single_row(connections: int) -> Row:
         job.client.do("delete", job.server.bootstrap, topic)
         return {"rate": records / seconds, "CPU": cpu / records * 1e6}
 
-    figures = {"rate": Figure("records/s", 1.2, higher_is_better=True), "CPU": Figure("µs a record", 0.5)}
+    figures = {"rate": Figure("records/s", 1.2, higher_is_better=True), "CPU": Figure("µs a record", CPU_BAR)}
     return Row(f"one record a request, {connections} connection{'s' if connections > 1 else ''}", figures, measure)
 
 
@@ -142,7 +143,7 @@ def _transactions_row(records: int, servers: Servers = Servers.NODES) -> Row:
 
     figures = {
         "rate": Figure("transactions/s", 1.0, higher_is_better=True),
-        "CPU": Figure("µs a transaction", 0.9),
+        "CPU": Figure("µs a transaction", CPU_BAR),
         "commit, p50": Figure("ms", 1.1),
         "commit, p99": Figure("ms", 1.1),
     }
@@ -181,9 +182,9 @@ def _transactions_rows() -> Iterator[Row]:
         f"a log of transactions, {LOG_RECORDS} records of 100 B each, every {ABORT_EVERY}th aborted",
         {
             "read_uncommitted": Figure("MB/s", 1.0, higher_is_better=True),
-            "read_uncommitted, CPU": Figure("s/GB", 0.9),
+            "read_uncommitted, CPU": Figure("s/GB", CPU_BAR),
             "read_committed": Figure("MB/s", 1.0, higher_is_better=True),
-            "read_committed, CPU": Figure("s/GB", 0.9),
+            "read_committed, CPU": Figure("s/GB", CPU_BAR),
         },
         _read_transactions,
         prepare=_write_transactions,
@@ -203,7 +204,7 @@ def _word_count(job: Job) -> Figures:
 
 
 def _word_count_row(name: str, servers: Servers) -> Row:
-    figures = {"rate": Figure("words/s", 1.0, higher_is_better=True), "CPU": Figure("µs a word", 0.9)}
+    figures = {"rate": Figure("words/s", 1.0, higher_is_better=True), "CPU": Figure("µs a word", CPU_BAR)}
     return Row(name, figures, _word_count, servers=servers, warm_up_rounds=2)
 
 
@@ -287,7 +288,7 @@ def _cluster_throughput_row(producer: str, partitions: int) -> Row:
 
     figures = {
         "produce": Figure("MB/s", 1.0, higher_is_better=True),
-        "produce, CPU": Figure("s/GB, all nodes", 0.8),
+        "produce, CPU": Figure("s/GB, all nodes", CPU_BAR),
     }
     plural = "s" if partitions > 1 else ""
     name = f"three nodes, RF 3, acks=all, 1 KB, {producer}, {partitions} partition{plural}"
@@ -315,7 +316,7 @@ def _cluster_rows() -> Iterator[Row]:
     yield _cluster_throughput_row("128 KB batches", 12)
     yield Row(
         "three nodes, RF 3: end to end at 1,000/s, acks=all",
-        {"p50": Figure("ms", 1.1), "p99": Figure("ms", 1.1), "CPU": Figure("µs a record, all nodes", 0.8)},
+        {"p50": Figure("ms", 1.1), "p99": Figure("ms", 1.1), "CPU": Figure("µs a record, all nodes", CPU_BAR)},
         _latency,
         servers=Servers.CLUSTERS,
     )
@@ -337,12 +338,12 @@ def rows() -> Iterator[Row]:
                 yield _throughput_row(size_name, producer, partitions)
     yield Row(
         "produce and consume at once, 1 KB, 12 partitions",
-        {"through": Figure("MB/s", 1.0, higher_is_better=True), "CPU": Figure("s/GB", 0.7)},
+        {"through": Figure("MB/s", 1.0, higher_is_better=True), "CPU": Figure("s/GB", CPU_BAR)},
         _produce_and_consume,
     )
     yield Row(
         "end to end at 1,000/s, acks=all",
-        {"p50": Figure("ms", 1.0), "p99": Figure("ms", 1.0), "CPU": Figure("µs a record", 0.5)},
+        {"p50": Figure("ms", 1.0), "p99": Figure("ms", 1.0), "CPU": Figure("µs a record", CPU_BAR)},
         _latency,
     )
     yield _single_row(1)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from bench.results import median_and_spread
+from bench.results import median_and_spread, server_title
 from bench.stall_rows import Row
 from bench.stall_rows import rows as all_rows
 
@@ -17,10 +17,10 @@ DATA = Path(__file__).with_name("stalls.json")
 PAGE = Path(__file__).with_name("STALLS.md")
 FIGURES = ("java producer", "java consumer", "librdkafka producer", "librdkafka consumer")
 COUNTS = ("acknowledged", "failed", "lost", "duplicated", "unseen")
-SERVERS = {"barnabas": "Barnabas", "kafka": "Apache Kafka 4.3.1"}
+SERVERS = ("barnabas", "kafka")
 
 Repeat = dict[str, Any]
-"""The figures in seconds, the counts, and when and at which commit it was measured."""
+"""The figures in seconds, the counts, and when, at which commit and with which Apache Kafka it was measured."""
 
 
 class StallResults:
@@ -52,7 +52,8 @@ class StallResults:
                 PAGE.write_text(self.page(all_rows()))
 
     def page(self, rows: Sequence[Row]) -> str:
-        lines = ["| what | longest stall of a | Barnabas, s | Apache Kafka 4.3.1, s | ratio | bar | holds |"]
+        kafka = server_title("kafka", (repeat for row in rows for repeat in self.of(row.name, "kafka")))
+        lines = [f"| what | longest stall of a | Barnabas, s | {kafka}, s | ratio | bar | holds |"]
         lines.append("|---|---|---:|---:|---:|---:|---|")
         for row in rows:
             ours, theirs = self.of(row.name, "barnabas"), self.of(row.name, "kafka")
@@ -61,10 +62,10 @@ class StallResults:
         counts = ["| what | server | repeats | " + " | ".join(COUNTS) + " | measured |"]
         counts.append("|---|---|---:|" + "---:|" * len(COUNTS) + "---|")
         for row in rows:
-            for server, title in SERVERS.items():
+            for server in SERVERS:
                 repeats = self.of(row.name, server)
                 if repeats:
-                    counts.append(_counts(row.name, title, repeats))
+                    counts.append(_counts(row.name, server_title(server, repeats), repeats))
         return HEADER + "\n".join(lines) + COUNTS_HEADER + "\n".join(counts) + "\n"
 
 

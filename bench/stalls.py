@@ -32,7 +32,7 @@ from bench.results import commit
 from bench.stall_clients import UNTOLD, End, JavaClient, LibrdkafkaClient, StallClient
 from bench.stall_results import COUNTS, FIGURES, Repeat, StallResults
 from bench.stall_rows import Row, Situation, rows
-from tests.support.kafka_peer import QUICK
+from tests.support.kafka_peer import QUICK, VERSION
 from tests.support.librdkafka import read_all
 from tests.support.netns import namespaces_available, network
 
@@ -108,7 +108,8 @@ class Bench:
             future.result(DEADLINE_S)
         sums = {name: sum(each[name] for each in counts) for name in COUNTS}
         when = time.strftime("%Y-%m-%d %H:%M", time.gmtime())
-        return {**figures, **sums, "date": when, "commit": commit(), "load": round(os.getloadavg()[0], 1)}
+        load = round(os.getloadavg()[0], 1)
+        return {**figures, **sums, "date": when, "commit": commit(), "kafka": VERSION, "load": load}
 
     def _hurt(self, row: Row, leader: int, controller: int, topics: Sequence[str]) -> dict[str, float]:
         nodes = self.cluster.nodes
