@@ -96,6 +96,10 @@ class Schema(ABC):
         with refusing(InvalidValue):
             return self._decode(bytes(data), avro_json)
 
+    def message_of(self, data: bytes) -> str | None:
+        """The name of the Protobuf message in bytes that `decode` has taken, for `encode`."""
+        return None
+
     def all_references(self) -> dict[str, Self]:
         """The references and theirs, each after its own. Of two with one name, the first that is found counts."""
         found: dict[str, Any] = {}

@@ -17,4 +17,16 @@ def add(parser: argparse.ArgumentParser) -> None:
         "--name", dest="names", action="append", default=[], help="a name under which browsers find it (repeatable)"
     )
     parser.add_argument("--read-only", action="store_true", help="show everything, and change nothing")
+    who = parser.add_mutually_exclusive_group()
+    who.add_argument(
+        "--logins",
+        action="store_true",
+        help="have visitors log in as Kafka users, even if --command-config has a login of its own",
+    )
+    who.add_argument(
+        "--password-file", metavar="FILE", help="ask visitors for the password in its first line, in place of a key"
+    )
+    parser.add_argument(
+        "--schema-registry", metavar="URL", help="the registry with the schemas of records; else schema.registry.url"
+    )
     parser.set_defaults(run=later("gateway.console.command"), parser=parser)

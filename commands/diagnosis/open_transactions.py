@@ -34,15 +34,16 @@ def look_at_transactions(client: Client, snapshot: Snapshot) -> None:
         for each in topic.partitions:
             if each.leader is not None and each.leader in reached:
                 leaders[each.leader].append(TopicPartition(topic.name, each.number))
-    held_back = {leader: _held_back(client, leader, partitions) for leader, partitions in leaders.items()}
+    waiting = {leader: held_back(client, leader, partitions) for leader, partitions in leaders.items()}
     before_ms = time.time_ns() // 1_000_000 - OPEN_FOR_MS
     snapshot.transactions = explained(
-        client, [each for each in open_in(client, held_back) if each.last_write_ms <= before_ms][:TRANSACTIONS_MAX]
+        client, [each for each in open_in(client, waiting) if each.last_write_ms <= before_ms][:TRANSACTIONS_MAX]
     )
-    confirm(client, snapshot.transactions, held_back)
+    confirm(client, snapshot.transactions, waiting)
 
 
-def _held_back(client: Client, leader: int, partitions: list[TopicPartition]) -> list[TopicPartition]:
+def held_back(client: Client, leader: int, partitions: list[TopicPartition]) -> list[TopicPartition]:
+    """Returns the partitions of a leader in which a transaction is open."""
     wanted = dict.fromkeys(partitions, LATEST)
     ends = offsets_from(client, leader, wanted)  # First: what is written meanwhile would look like something open.
     stable = offsets_from(client, leader, wanted, isolation=READ_COMMITTED)

@@ -1,4 +1,4 @@
-"""What `barnabas doctor` finds, asked for once for all visitors: it takes seconds, and connects to every broker."""
+"""The findings of `barnabas doctor`, kept for a while: it takes seconds, and connects to every broker."""
 
 from __future__ import annotations
 
@@ -30,7 +30,14 @@ class Doctor:
         """Returns the last report, or a new one where that is old."""
         with self._lock:
             if self._report is None or time.monotonic() > self._until_s:
-                snapshot = self._gather()
+                snapshot = _visible(self._gather())
                 self._report = Report(snapshot.taken_ms, findings(snapshot))
                 self._until_s = time.monotonic() + FRESH_S
             return self._report
+
+
+def _visible(snapshot: Snapshot) -> Snapshot:
+    """Leaves out partitions that the visitor may not see. A node's own page names them, and that page has no ACLs."""
+    topics = {topic.name for topic in snapshot.topics}
+    snapshot.uncleanable = [each for each in snapshot.uncleanable if each.partition.rpartition("-")[0] in topics]
+    return snapshot

@@ -1,16 +1,16 @@
 """What goes on in the cluster, looked at again and again as long as somebody has a page open.
 
-Pages show the last look, so that none of them waits for the whole cluster, and all visitors together cause the work of
-one. A thread takes the looks. It ends when nobody has asked for a while, and the next question starts another.
+Pages show the last look, so that none of them waits for the whole cluster, and all visitors with one login cause the
+work of one. A thread takes the looks. It ends when nobody has asked for a while, and the next question starts
+another.
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections import deque
-from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Callable
+from typing import Final
 
 from client.client import Client
 from client.errors import ClientError, Unreachable
@@ -18,9 +18,11 @@ from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
 from client.topics import INTERNAL
 from commands.diagnosis.gathering import led_partitions
-from commands.diagnosis.rates import Look, Rates, rates
-from commands.diagnosis.snapshot import Snapshot
+from commands.diagnosis.rates import Look, rates
+from commands.diagnosis.snapshot import Snapshot, Topic
 from commands.diagnosis.watching import Watch
+from gateway.console.history import Point, extended
+from gateway.console.scene import Scene
 from protocol.ids import TopicPartition
 
 PAUSE_S: Final = 2.0
@@ -31,35 +33,7 @@ WATCHED_S: Final = 20.0
 """So long after the last question looks are taken."""
 FIRST_LOOK_S: Final = 15.0
 """For how long a page waits for the first look."""
-LOOKS_BETWEEN: Final = 5
-"""The sizes of logs, and where they begin, are asked for with one look in so many."""
-POINTS_MAX: Final = 150
-"""So many moments a chart has."""
-
-
-class Point(NamedTuple):
-    """A moment of a chart."""
-
-    at_s: float
-    records_per_s: float
-    lag: int
-
-
-class Scene(NamedTuple):
-    """The cluster at a moment."""
-
-    snapshot: Snapshot
-    look: Look
-    rates: Rates
-    starts: Mapping[TopicPartition, int]
-    sizes: Mapping[TopicPartition, int]
-    """The bytes of each partition, as its leader has them."""
-    points: tuple[Point, ...]
-
-    def records_in(self, partition: TopicPartition) -> int | None:
-        """Returns how many offsets a partition holds; None where its leader does not tell."""
-        end, start = self.look.ends.get(partition), self.starts.get(partition)
-        return None if end is None or start is None else max(0, end - start)
+FEW_PARTITIONS: Final = 500
 
 
 class Looks:
@@ -68,6 +42,7 @@ class Looks:
         self._changed = threading.Condition()
         self._scene: Scene | None = None
         self._failure: ClientError | None = None
+        self._points: tuple[Point, ...] = ()
         self._asked_s = 0.0
         self._is_looking = False
         self._is_old = threading.Event()
@@ -103,7 +78,7 @@ class Looks:
             raise
 
     def _look_until_nobody_asks(self, client: Client) -> None:
-        taker = _Taker(client)
+        taker = _Taker(client, self._points)
         pause_s = FIRST_PAUSE_S
         while True:
             begun_s = time.monotonic()
@@ -124,31 +99,32 @@ class Looks:
             pause_s = PAUSE_S
             with self._changed:  # A question comes either before this, or to the next thread.
                 if time.monotonic() - self._asked_s > WATCHED_S:
-                    self._is_looking = False
+                    self._is_looking, self._scene, self._points = False, None, taker.points
                     return
 
 
 class _Taker:
     """Takes the looks, and keeps what is only asked for now and then."""
 
-    def __init__(self, client: Client, points: deque[Point] | None = None) -> None:
+    def __init__(self, client: Client, points: tuple[Point, ...]) -> None:
         self._client = client
         self._watch = Watch(client, time.monotonic)
         self._before: Look | None = None
         self._starts: dict[TopicPartition, int] = {}
         self._sizes: dict[TopicPartition, int] = {}
-        self._looks = 0
-        self.points: deque[Point] = deque(maxlen=POINTS_MAX) if points is None else points
+        self._topics: list[Topic] | None = None
+        self.points = points
 
     def take(self) -> Scene:
         look = self._watch.look()
         snapshot = self._watch.snapshot
-        if self._looks % LOOKS_BETWEEN == 0:
+        # Sizes go with the metadata. Of a small cluster they cost little, and its users expect them to move.
+        if snapshot.topics is not self._topics or len(look.ends) <= FEW_PARTITIONS:
             self._ask_for_logs(snapshot, look)
-        self._looks += 1
+        self._topics = snapshot.topics
         found = rates(self._before, look, snapshot.topics, INTERNAL)
         if self._before is not None:
-            self.points.append(Point(time.time(), found.records_per_s, sum(each.lag for each in found.groups)))
+            self.points = extended(self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None)
         self._before = look
         # The watch goes on to change its snapshot.
         kept = Snapshot(
@@ -157,7 +133,7 @@ class _Taker:
             brokers=snapshot.brokers,
             topics=snapshot.topics,
         )
-        return Scene(kept, look, found, self._starts, self._sizes, tuple(self.points))
+        return Scene(kept, look, found, self._starts, self._sizes, self.points)
 
     def _ask_for_logs(self, snapshot: Snapshot, look: Look) -> None:
         starts: dict[TopicPartition, int] = {}

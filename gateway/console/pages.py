@@ -10,56 +10,97 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import HTMLResponse, Response
+from starlette.responses import HTMLResponse, RedirectResponse, Response
 
-from client.escaping import escape
+from client.errors import ClientError
 from commands.terminal.quantities import counted, duration_text, size_text
 from commands.times import time_text
+from gateway.console.asked import Fields
+from gateway.console.charts import rate_of
+from gateway.console.markup import coloured, sentence, visible
+from gateway.console.problems import status_of, text_of
+from gateway.console.site import Setup, site_of
+from gateway.http.access import within
 from gateway.http.forms import remember, token_of
 
 HERE: Final = Path(__file__).parent
-TYPES: Final = {"console.css": "text/css", "console.js": "text/javascript", "icon.svg": "image/svg+xml"}
+TYPES: Final = {
+    "console.css": "text/css",
+    "icon.svg": "image/svg+xml",
+    **dict.fromkeys(("console.js", "records.js", "keys.js"), "text/javascript"),
+}
 """The files beside the pages, all of them."""
-
-
-class Fields(dict[str, str]):
-    """The fields of an address or a form. Missing ones are empty."""
-
-    def __missing__(self, key: str) -> str:
-        return ""
+THEME_COOKIE: Final = "barnabas-theme"
+DONE_COOKIE: Final = "barnabas-done"
+DONE: Final = {
+    "created": "Created.",
+    "deleted": "Deleted.",
+    "saved": "Saved.",
+    "written": "The record was written.",
+    "aborted": "The transaction was aborted.",
+}
 
 
 class Pages:
-    def __init__(self, **shared: Any) -> None:
-        """`shared` are values that all templates have."""
+    def __init__(self, setup: Setup) -> None:
         self._environment = Environment(
             loader=FileSystemLoader(HERE / "templates"),
             autoescape=True,
             undefined=StrictUndefined,
             trim_blocks=True,
             lstrip_blocks=True,
+            auto_reload=False,
         )
         self._environment.filters |= {
-            "t": lambda text: escape(str(text)),
+            "t": visible,
+            "sentence": sentence,
+            "coloured": coloured,
             "size": size_text,
+            "rate": rate_of,
+            "within": within,
             "iso": time_text,
             "duration": duration_text,
             "quoted": lambda text: quote(str(text), safe="", errors="surrogateescape"),
         }
-        self._environment.globals |= {"counted": counted, "asset": asset, "address": address, **shared}
+        self._environment.globals |= {"counted": counted, "asset": asset, "address": address, "setup": setup}
 
-    def show(self, request: Request, template: str, status: int = 200, **values: Any) -> Response:
+    def show(self, request: Request, template: str, status: int = 200, /, **values: Any) -> Response:
+        done = DONE.get(request.cookies.get(DONE_COOKIE, ""), "")
+        theme = request.cookies.get(THEME_COOKIE)
         text = self._environment.get_template(template).render(
-            path=request.url.path,
+            path=request.scope["path"],
             asked=Fields(request.query_params),
             token=token_of(request),
-            **{"is_locked": False, **values},
+            site=site_of(request),
+            done=done,
+            theme=theme if theme in ("light", "dark") else "",
+            **values,
         )
         # Names may have what is no character. It must not keep the page from being shown.
         response = HTMLResponse(text.encode(errors="replace"), status)
         remember(request, response)
+        if done:
+            response.delete_cookie(DONE_COOKIE)
         return response
+
+    def failure(self, request: Request, error: Exception) -> Response:
+        """Returns the page for a ClientError or an HTTPException."""
+        if isinstance(error, HTTPException):
+            status, text = error.status_code, "There is no such page" if error.status_code == 404 else error.detail
+        else:
+            assert isinstance(error, ClientError)
+            site = site_of(request)
+            status, text = status_of(error), text_of(error, site.user if site else "")
+        return self.show(request, "failed.html", status, status=status, text=text)
+
+
+def go_on(to: str, done: str) -> Response:
+    """Leads to the page that shows a change. That page says once what is `done`: a key of DONE."""
+    response = RedirectResponse(to, 303)
+    response.set_cookie(DONE_COOKIE, done, max_age=30, httponly=True)
+    return response
 
 
 def address(path: str, asked: Mapping[str, object], **changes: object) -> str:

@@ -3,21 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from functools import partial
 from socket import gethostname
+from typing import Final
 
 from starlette.types import ASGIApp
 
 from client.addresses import Address
 from client.client import Client
+from client.schemas.access import Access as RegistryAccess
+from client.schemas.access import basic
+from client.schemas.registry import Registry
+from client.schemas.serde import Serde
+from client.schemas.transport import endpoints_of
 from client.settings import Settings
 from commands.diagnosis.gathering import Gathering
-from gateway.console.app import Console
+from gateway.console.app import app_of
 from gateway.console.doctor import Doctor
+from gateway.console.doors import KafkaUsers, OwnPassword
+from gateway.console.entrance import Entrance, open_to_all
 from gateway.console.looks import Looks
-from gateway.console.site import Site
+from gateway.console.pages import Pages
+from gateway.console.site import Setup, Site
 from gateway.http.access import Access
 from gateway.http.clients import Clients
 from gateway.http.guard import Guard
+from gateway.http.logins import Credentials, Logins, Token, Visitor
+
+REGISTRY_TIMEOUT_S: Final = 10.0
 
 
 def console_of(
@@ -27,25 +40,46 @@ def console_of(
     is_read_only: bool = False,
     key: str = "",
     names: Collection[str] = (),
+    has_logins: bool = False,
+    password: str = "",
+    registry_url: str = "",
+    registry_access: RegistryAccess = RegistryAccess(),  # noqa: B008
 ) -> ASGIApp:
-    """Returns the console of the cluster at these addresses. Without a `key` anyone who reaches it can use it. `names`
-    are those under which browsers find it, beside addresses and the name of this machine."""
+    """Returns the console of the cluster at these addresses.
+
+    With `has_logins`, visitors log in as users of the cluster, and `settings` need no login. Otherwise all use that of
+    `settings`, if they know the `password` and the `key`. `names` are those under which browsers find the console,
+    beside addresses and the name of this machine. The registry is not asked before a page needs it."""
     patient = _patient(settings)
+    has_registry = bool(registry_url and endpoints_of(registry_url))  # A bad address is refused now.
+    setup = Setup(",".join(map(str, addresses)), is_read_only, has_logins or bool(password), has_registry)
+    pages = Pages(setup)
+    app = app_of(setup, pages)
 
-    def connect() -> Client:
-        return Client(addresses, patient)
+    def site_with(settings: Settings, access: RegistryAccess, user: str = "") -> Site:
+        connect = partial(Client, addresses, settings)
+        doctor = Doctor(lambda: Gathering(addresses, settings).run())
+        serde = Serde(Registry(registry_url, access, REGISTRY_TIMEOUT_S)) if registry_url else None
+        return Site(Clients(connect), Looks(connect), doctor, serde, user)
 
-    console = Console(
-        Site(
-            Clients(connect),
-            Looks(connect),
-            Doctor(lambda: Gathering(addresses, patient).run()),
-            ",".join(map(str, addresses)),
-            is_read_only,
-        )
-    )
-    app = console.app()
-    return Guard(Access(app, key, console.locked) if key else app, {*names, gethostname()})
+    def site_for(visitor: Visitor, credentials: Credentials) -> Site:
+        return site_with(visitor.settings, registry_access.logged_in(_authorization(credentials)), visitor.name)
+
+    if has_logins:
+        app = Entrance(app, KafkaUsers(Logins(addresses, patient), site_for), pages)
+    elif password:
+        app = Entrance(app, OwnPassword(password, site_with(patient, registry_access)), pages)
+    else:
+        app = open_to_all(app, site_with(patient, registry_access))
+    if key:
+        app = Access(app, key, lambda request: pages.show(request, "locked.html", 401))
+    return Guard(app, {*names, gethostname()})
+
+
+def _authorization(credentials: Credentials) -> str:
+    if isinstance(credentials, Token):
+        return f"Bearer {credentials.text}"
+    return basic(credentials.user, credentials.password)
 
 
 def _patient(settings: Settings) -> Settings:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from hashlib import sha256
 from hmac import compare_digest
 from typing import Final
+from urllib.parse import quote, urlencode
 
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -28,15 +29,13 @@ class Access:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope)
-        # Cookies go to all ports of a host, and another console there has another key.
-        cookie = f"barnabas-console-key-{request.url.port or 80}"
-        if request.url.path.startswith(OPEN_PATHS) or _is_same(request.cookies.get(cookie, ""), self._session()):
+        cookie = cookie_of(request, "barnabas-console-key")
+        if scope["path"].startswith(OPEN_PATHS) or _is_same(request.cookies.get(cookie, ""), self._session()):
             await self._app(scope, receive, send)
             return
         answer: Response
         if _is_same(request.query_params.get(FIELD, ""), self._key):
-            here = str(request.url.remove_query_params(FIELD).replace(scheme="", netloc=""))
-            answer = RedirectResponse(f"/{here.lstrip('/')}", 303)  # Two slashes would lead to another host.
+            answer = RedirectResponse(here(request), 303)
             answer.set_cookie(cookie, self._session(), httponly=True, samesite="lax")
         else:
             answer = self._refuse(request)
@@ -45,6 +44,22 @@ class Access:
     def _session(self) -> str:
         """Returns the cookie's value. The key itself stays out of it, since other programs here get it, too."""
         return sha256(f"session {self._key}".encode()).hexdigest()
+
+
+def cookie_of(request: Request, name: str) -> str:
+    """Returns the name with the port: cookies go to all ports of a host, and another console may be there."""
+    return f"{name}-{request.headers.get('host', '').rpartition(']')[2].partition(':')[2] or 80}"
+
+
+def here(request: Request) -> str:
+    """Returns the address of a request on this server, without the key."""
+    query = urlencode([(name, text) for name, text in request.query_params.multi_items() if name != FIELD])
+    return within(quote(request.scope["path"]) + (query and f"?{query}"))
+
+
+def within(address: str) -> str:
+    """Returns an address that stays on this server. Two slashes would lead to another host."""
+    return "/" + quote(address, safe="/?&=%+").lstrip("/")
 
 
 def _is_same(told: str, wanted: str) -> bool:

@@ -14,7 +14,7 @@ from typing import Final
 from urllib.parse import parse_qsl
 
 from starlette.exceptions import HTTPException
-from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 
 from gateway.http.guard import BODY_BYTES_MAX
@@ -43,16 +43,16 @@ def token_of(request: Request) -> str:
     return sha256(f"form {visitor_of(request)}".encode()).hexdigest()
 
 
-async def form_of(request: Request) -> dict[str, str]:
+async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str, str]:
     """Returns the fields of a form. Raises HTTPException where it does not come from a page of this server."""
     body = bytearray()
     try:
         async with asyncio.timeout(READING_S):
             async for piece in request.stream():
                 body += piece
-                if len(body) > BODY_BYTES_MAX:
+                if len(body) > bytes_max:
                     raise HTTPException(413, "The form is too large")
-    except TimeoutError:
+    except (TimeoutError, ClientDisconnect):
         raise HTTPException(408, "The form has not come in time") from None
     try:
         fields = dict(parse_qsl(body.decode("ascii"), keep_blank_values=True, max_num_fields=FIELDS_MAX))

@@ -64,6 +64,9 @@ class ProtobufSchema(Schema):
 
         return Codec(self._unit, self._others, self._with_messages())
 
+    def message_of(self, data: bytes) -> str | None:
+        return self._codec.message_of(data)
+
     def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
         return self._codec.encode(value, message)
 

@@ -64,6 +64,9 @@ class Codec:
         ) as error:
             raise InvalidValue(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.") from None
 
+    def message_of(self, data: bytes) -> str:
+        return self._names[_read_indexes(data)[0]]
+
     def decode(self, data: bytes, json_names: bool) -> Any:
         try:
             indexes, start = _read_indexes(data)

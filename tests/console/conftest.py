@@ -1,44 +1,65 @@
-"""The console of a real node."""
+"""The console of a real node. `make long` runs the same tests against Apache Kafka."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import NamedTuple
 
 import pytest
+from playwright.sync_api import Browser
 from starlette.types import ASGIApp
 
 from client.addresses import parse_addresses
 from client.client import Client
-from commands.diagnosis.gathering import Gathering
-from gateway.console.app import Console
-from gateway.console.doctor import Doctor
-from gateway.console.looks import Looks
-from gateway.console.site import Site
-from gateway.http.clients import Clients
+from client.settings import Settings
+from gateway.console.serving import console_of
+from tests.console.browser import chromium
+from tests.console.secured import WITHOUT_CREDENTIALS, secured
+from tests.support.apache_kafka import ApacheKafka
+from tests.support.hanging import UNVERIFIED
 from tests.support.node import running_node
+from tests.support.ports import free_ports
 
 
 class Served(NamedTuple):
     bootstrap: str
+    for_users: str
+    """The address of the listener with SASL."""
     app: ASGIApp
     read_only: ASGIApp
-    connect: Callable[[], Client]
+    with_logins: ASGIApp
+
+    def connect(self) -> Client:
+        return Client(parse_addresses(self.bootstrap))
+
+
+@pytest.fixture(scope="module", params=["barnabas", pytest.param("apache-kafka", marks=pytest.mark.long)])
+def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
+    directory, (users_port,) = tmp_path_factory.mktemp("node"), free_ports(1)
+    with ExitStack() as stack:
+        if request.param == "barnabas":
+            (port,) = free_ports(1)
+            stack.enter_context(running_node(directory, {**secured(port, users_port), UNVERIFIED: "false"}))
+        else:
+            kafka = ApacheKafka(directory)
+            port = kafka.port
+            kafka.properties = {**secured(port, users_port, kafka.controller_port), UNVERIFIED: "false"}
+            kafka.format()
+            stack.callback(kafka.kill)
+            kafka.start().await_broker()
+        bootstrap, for_users = f"127.0.0.1:{port}", f"127.0.0.1:{users_port}"
+        yield Served(
+            bootstrap,
+            for_users,
+            console_of(parse_addresses(bootstrap), Settings()),
+            console_of(parse_addresses(bootstrap), Settings(), is_read_only=True),
+            console_of(parse_addresses(for_users), WITHOUT_CREDENTIALS, has_logins=True),
+        )
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
-    with running_node(tmp_path_factory.mktemp("node")) as node:
-        addresses = parse_addresses(node.bootstrap)
-
-        def connect() -> Client:
-            return Client(addresses)
-
-        site = Site(
-            Clients(connect),
-            Looks(connect),
-            Doctor(lambda: Gathering(addresses, connect()._settings).run()),
-            node.bootstrap,
-        )
-        yield Served(node.bootstrap, Console(site).app(), Console(site._replace(is_read_only=True)).app(), connect)
-        site.clients.close()
+def browser() -> Iterator[Browser]:
+    """It ends with the module, because Playwright keeps an event loop running that other tests would meet."""
+    with chromium() as running:
+        yield running

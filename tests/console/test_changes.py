@@ -5,47 +5,45 @@ from __future__ import annotations
 import re
 from html import unescape
 from typing import Any
-from urllib.parse import urlencode
 
 from confluent_kafka import Consumer, Producer
 
+from client.acls import EVERYTHING, describe_acls
 from client.groups import committed
 from client.offsets import EARLIEST, LATEST, list_offsets
-from client.topics import describe_topics, topic_names
+from client.produce import write_record
+from client.quotas import describe_quotas
+from client.topics import NewTopic, describe_topics, topic_names
 from gateway.console.changes.table import CHANGES
+from gateway.console.views.records import record_at
+from protocol.acls import Operation
 from protocol.ids import TopicPartition
+from protocol.records.record import Header, Record
+from tests.console import shop
 from tests.console.conftest import Served
-from tests.support.asgi import Answer, ask
-
-
-def send(served: Served, address: str, **fields: str) -> Answer:
-    """Opens a page, and sends its form with these fields filled in."""
-    page = ask(served.app, address)
-    assert page.status == 200, page.text
-    form = page.text[page.text.index('method="post"') :]
-    hidden = dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form))
-    body = urlencode({**{name: unescape(value) for name, value in hidden.items()}, **fields}).encode()
-    cookie = page.headers["set-cookie"].partition(";")[0]
-    return ask(served.app, address, "POST", {"cookie": cookie}, body)
+from tests.console.forms import ORIGIN, filled, send
+from tests.support.asgi import ask
+from tests.support.hanging import make_hanging
+from tests.support.waiting import wait_until
 
 
 def create(served: Served, name: str, **fields: str) -> None:
-    answer = send(served, "/new-topic", name=name, **fields)
+    answer = send(served.app, "/new-topic", name=name, **fields)
     assert (answer.status, answer.headers["location"]) == (303, f"/topics/{name}")
 
 
 def test_a_topic_comes_changes_and_goes(served: Served) -> None:
     create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90000\r\n")
     assert "letters" in ask(served.app, "/topics").text
-    assert send(served, "/topics/letters/extend", partitions="3").status == 303
-    assert send(served, "/topics/letters/setting?key=retention.ms", value="81234").status == 303
+    assert send(served.app, "/topics/letters/extend", partitions="3").status == 303
+    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="81234").status == 303
     settings = ask(served.app, "/topics/letters/settings").text
     assert "81234" in settings and "compact" in settings
-    assert send(served, "/topics/letters/setting?key=retention.ms", value="1", unset="1").status == 303
+    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="1", unset="1").status == 303
     assert "81234" not in ask(served.app, "/topics/letters/settings").text
     with served.connect() as client:
         assert len(describe_topics(client, ["letters"])[0].partitions) == 3
-        assert send(served, "/topics/letters/delete").headers["location"] == "/topics"
+        assert send(served.app, "/topics/letters/delete").headers["location"] == "/topics"
         assert "letters" not in topic_names(client)
     assert "letters" not in ask(served.app, "/topics").text
 
@@ -57,7 +55,7 @@ def test_a_refusal_keeps_what_was_typed_and_says_why(served: Served) -> None:
         ({"name": "ab", "settings": "retention.mss=5"}, "did you mean retention.ms?"),
         ({"name": "ab", "settings": "retention"}, "is no setting"),
     ):
-        answer = send(served, "/new-topic", **fields)
+        answer = send(served.app, "/new-topic", **fields)
         assert answer.status == 400 and why in answer.text
         assert f'name="name" value="{fields["name"]}"' in answer.text
 
@@ -74,34 +72,55 @@ def test_a_record_is_written_where_producers_put_its_key(served: Served) -> None
         producer.produce("written", "x", key, on_delivery=note)
     producer.flush()
     for key, partition in places.items():
-        answer = send(served, "/topics/written/produce", key=key, value="one\r\ntwo", headers="trace=a=b")
+        answer = send(served.app, "/topics/written/produce", key=key, value="one\r\ntwo", headers="trace=a=b")
         assert answer.headers["location"].startswith(f"/topics/written/records/{partition}/")
         record = ask(served.app, answer.headers["location"]).text
         assert "one\ntwo" in record and "trace" in record and "a=b" in record
     like = answer.headers["location"].removeprefix("/topics/written/records/").replace("/", "-")
     assert "one\ntwo" in ask(served.app, f"/topics/written/produce?like={like}").text
-    assert "has no key" in send(served, "/topics/written/produce", tombstone="1").text
-    deleted = send(served, "/topics/written/produce", key="bob", tombstone="1").headers["location"]
-    assert "\nnull</pre>" in ask(served.app, deleted).text
+    assert "is to be null" in send(served.app, "/topics/written/produce", value="x", **{"value-form": "null"}).text
+    assert "has no partition 7" in send(served.app, "/topics/written/produce", partition="7").text
+    assert "did you mean written?" in send(served.app, "/topics/written/produce", to="writen").text
+
+
+def test_a_record_that_is_sent_again_keeps_its_bytes(served: Served) -> None:
+    create(served, "dead-letters", partitions="1")
+    create(served, "second-try", partitions="1")
+    headers: list[Header] = [("attempt", b"\0\0\0\1"), ("a=b", None), ("trace", b"1\n2"), ("plain", b" x ")]
+    pairs = ((b"k", None), (b"", b""), (None, b"\nline\r\nend\n"), (b"\xff", b"\0\1"), (b"a\nb", "\n<ü>\t".encode()))
+    with served.connect() as client:
+        for offset, (key, value) in enumerate(pairs):
+            write_record(client, TopicPartition("dead-letters", 0), Record(0, 1, key, value, headers))
+            address = f"/topics/dead-letters/produce?like=0-{offset}"
+            assert send(served.app, address, **{**filled(served.app, address), "to": "second-try"}).status == 303
+            again = record_at(client, TopicPartition("second-try", 0), offset)
+            assert (again.key, again.value, again.headers) == (key, value, headers)
+
+
+def test_a_topic_that_others_have_just_made_is_there(served: Served) -> None:
+    assert ask(served.app, "/topics/fresh").status == 404
+    with served.connect() as client:
+        shop.create(client, NewTopic("fresh", 1))
+    assert ask(served.app, "/topics/fresh").status == 200
 
 
 def test_emptying_leaves_the_topic(served: Served) -> None:
     create(served, "full", partitions="1")
-    send(served, "/topics/full/produce", value="x")
+    send(served.app, "/topics/full/produce", value="x")
     assert "1 record" in ask(served.app, "/topics/full/empty").text
-    assert send(served, "/topics/full/empty").status == 303
+    assert send(served.app, "/topics/full/empty").status == 303
     partition = TopicPartition("full", 0)
     with served.connect() as client:
         assert [list_offsets(client, {partition: place})[partition].offset for place in (EARLIEST, LATEST)] == [1, 1]
     create(served, "compacted", policy="compact")
-    send(served, "/topics/compacted/produce", key="a", value="x")
-    assert "can be trimmed" in send(served, "/topics/compacted/empty").text
+    send(served.app, "/topics/compacted/produce", key="a", value="x")
+    assert "can be trimmed" in send(served.app, "/topics/compacted/empty").text
 
 
 def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
     create(served, "read", partitions="1")
     for _ in range(5):
-        send(served, "/topics/read/produce", value="x")
+        send(served.app, "/topics/read/produce", value="x")
     consumer = Consumer({"bootstrap.servers": served.bootstrap, "group.id": "a b&c", "auto.offset.reset": "earliest"})
     consumer.subscribe(["read"])
     assert len(consumer.consume(4, 30)) == 4
@@ -110,12 +129,17 @@ def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
     assert "stop them first" in ask(served.app, f"{group}&to=start").text
     consumer.close()
     with served.connect() as client:
-        for place, expected in (("to=by&at=-1", 3), ("to=offset&at=99", 5), ("to=start", 0), ("to=time&at=0s", 5)):
+        for place, expected in (
+            ("to=by&at=-1", 3),
+            ("to=offset&at=99", 5),
+            ("to=start", 0),
+            ("to=time&at=0s&partition=0", 5),
+        ):
             shown = ask(served.app, f"{group}&{place}").text
             assert f"<b>{expected}</b>" in shown
-            assert send(served, f"{group}&{place}").headers["location"] == "/group?id=a%20b%26c"
+            assert send(served.app, f"{group}&{place}").headers["location"] == "/group?id=a%20b%26c"
             assert committed(client, "a b&c")[partition].offset == expected
-        assert send(served, "/group/delete?id=a+b%26c").headers["location"] == "/groups"
+        assert send(served.app, "/group/delete?id=a+b%26c").headers["location"] == "/groups"
         assert not committed(client, "a b&c")
     assert "is no number" in ask(served.app, f"{group}&to=offset&at=x&topic=read").text
 
@@ -124,14 +148,90 @@ def test_where_nothing_may_change_there_are_no_forms(served: Served) -> None:
     create(served, "seen")
     for change in CHANGES:
         address = change.path.replace("{topic}", "seen")
-        assert ask(served.read_only, address).status == 404
-        assert ask(served.read_only, address, "POST").status in (404, 405)
-    for address in ("/topics", "/topics/seen", "/topics/seen/settings", "/topics/seen/partitions"):
+        assert "There is no such page" in ask(served.read_only, address).text
+        assert ask(served.read_only, address, "POST", ORIGIN).status == 404
+    for address in ("/topics", "/topics/seen", "/topics/seen/settings", "/topics/seen/partitions", "/access/rights"):
         page = ask(served.read_only, address).text
-        assert not any(word in page for word in ("New topic", "Produce", "Delete", "Change", "Add partitions"))
+        assert not any(word in page for word in ("New ", "Produce", "Delete", "Change", "Add partitions"))
 
 
 def test_a_form_of_another_page_changes_nothing(served: Served) -> None:
     create(served, "kept")
-    assert ask(served.app, "/topics/kept/delete", "POST", {"cookie": "barnabas-console=x"}, b"token=x").status == 403
+    assert (
+        ask(served.app, "/topics/kept/delete", "POST", {**ORIGIN, "cookie": "barnabas-console=x"}, b"token=x").status
+        == 403
+    )
     assert "kept" in ask(served.app, "/topics").text
+
+
+def test_a_user_comes_gets_another_password_and_goes(served: Served) -> None:
+    def is_accepted(password: str) -> bool:
+        return send(served.with_logins, "/login", user="ü b", password=password).status == 303
+
+    assert "not the same" in send(served.app, "/access/users/new", name="ü b", password="1", again="2").text
+    assert send(served.app, "/access/users/new", name="ü b", password="1", again="1").status == 303
+    assert "ü b" in ask(served.app, "/access/users").text and is_accepted("1")
+    refused = send(served.app, "/access/users/new", name="ü b", password="secret", again="secret").text
+    assert "There is a user" in refused and "secret" not in refused
+    assert send(served.app, "/access/users/password?name=%C3%BC+b", password="2", again="2").status == 303
+    wait_until(lambda: is_accepted("2"))
+    assert send(served.app, "/access/users/delete?name=%C3%BC+b").status == 303
+    assert "ü b" not in ask(served.app, "/access/users").text
+    assert ask(served.app, "/access/users/delete?name=nobody").status == 404
+
+
+def test_a_right_is_given_and_removed_alone(served: Served) -> None:
+    def rights() -> set[tuple[str | None, str, str]]:
+        with served.connect() as client:
+            acls = describe_acls(client, EVERYTHING).items()
+        return {(pattern.name, pattern.pattern.name, each.operation.name) for pattern, some in acls for each in some}
+
+    for name in ("logs*", "logs"):
+        fields = {"principal": "anna", "kind": "topic", "name": name, "may-consume": "1"}
+        assert send(served.app, "/access/rights/new", **fields).status == 303
+    literal = {("logs", "LITERAL", "READ"), ("logs", "LITERAL", "DESCRIBE")}
+    assert rights() == literal | {("logs", "PREFIXED", "READ"), ("logs", "PREFIXED", "DESCRIBE")}
+    (address,) = (each for each in _links(served, "/access/rights", "Remove") if "prefixed" in each)
+    assert "Tick the operations" in send(served.app, address).text
+    assert send(served.app, address, **{f"may-{Operation.READ.value}": "1"}).status == 303
+    assert rights() == literal | {("logs", "PREFIXED", "DESCRIBE")}
+    for wrong, why in (({"host": "example.org"}, "is no address"), ({"kind": "cluster"}, "is about a topic")):
+        assert why in send(served.app, "/access/rights/new", **{**fields, **wrong}).text
+
+
+def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
+    def quotas() -> object:
+        with served.connect() as client:
+            return describe_quotas(client, {}, is_strict=False)
+
+    fields = {"user": "anna", "default-client-id": "1", "key": "producer_byte_rate"}
+    assert "is no size" in send(served.app, "/access/quotas/set", **fields, value="much").text
+    assert "an address alone" in send(served.app, "/access/quotas/set", **fields, value="1", ip="10.0.0.1").text
+    assert send(served.app, "/access/quotas/set", **fields, value="12345678").status == 303
+    (change,) = _links(served, "/access/quotas", "Change")
+    assert filled(served.app, change)["value"] == "12345678"
+    assert send(served.app, change, **{**filled(served.app, change), "value": "2MB"}).status == 303
+    assert quotas() == [({"user": "anna", "client-id": None}, {"producer_byte_rate": 2_000_000})]
+    assert send(served.app, *_links(served, "/access/quotas", "Remove")).status == 303
+    assert quotas() == []
+
+
+def test_only_the_transaction_that_hangs_is_aborted_past_its_coordinator(served: Served) -> None:
+    create(served, "ledger", partitions="1")
+    producer = Producer({"bootstrap.servers": served.bootstrap, "transactional.id": "at work"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("ledger", "first")
+    producer.flush()
+    make_hanging(served.bootstrap, "ledger", b"second")
+    (address,) = _links(served, "/transactions/hanging", "Abort")
+    assert ask(served.app, address.replace("offset=1", "offset=0")).status == 404
+    assert send(served.app, address).status == 303
+    assert "No transaction hangs" in ask(served.app, "/transactions/hanging").text
+    assert "Ongoing" in ask(served.app, "/transactions").text
+    assert send(served.app, "/transaction/abort?id=at+work").status == 303
+    assert "Ongoing" not in ask(served.app, "/transaction?id=at+work").text
+
+
+def _links(served: Served, address: str, text: str) -> list[str]:
+    return [unescape(each) for each in re.findall(f'href="([^"]+)">{text}<', ask(served.app, address).text)]

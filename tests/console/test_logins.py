@@ -21,8 +21,8 @@ from gateway.http import logins as module
 from gateway.http.logins import GOOD_S, Credentials, Logins, Password, Token, Visitor
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.sasl.scram import MECHANISMS
-from tests.console.secured import PLAIN_PASSWORD, PLAIN_USER, WITHOUT_CREDENTIALS, secured
-from tests.support.node import running_node
+from tests.console.conftest import Served
+from tests.console.secured import PLAIN_PASSWORD, PLAIN_USER, WITHOUT_CREDENTIALS
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -37,13 +37,9 @@ class Secured(NamedTuple):
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
-    open_port, users_port = free_ports(2)
-    with (
-        running_node(tmp_path_factory.mktemp("node"), secured(open_port, users_port)),
-        Client([Address("127.0.0.1", open_port)]) as admin,
-    ):
-        yield Secured(admin, [Address("127.0.0.1", users_port)])
+def node(served: Served) -> Iterator[Secured]:
+    with served.connect() as admin:
+        yield Secured(admin, parse_addresses(served.for_users))
 
 
 def _is_accepted(logins: Logins, credentials: Credentials) -> bool:

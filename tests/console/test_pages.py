@@ -12,8 +12,9 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from starlette.types import ASGIApp
 
-from client.topics import NewTopic, create_topic
+from client.topics import NewTopic
 from tests.console.conftest import Served
+from tests.console.shop import create
 from tests.support.asgi import ask
 
 ORDERS = 700
@@ -23,9 +24,7 @@ SCRIPT = "<script>alert(1)</script>"
 @pytest.fixture(scope="module")
 def app(served: Served) -> ASGIApp:
     with served.connect() as client:
-        create_topic(client, NewTopic("orders", 3, configs={"retention.ms": "86400000"}))
-        create_topic(client, NewTopic("odd", 1))
-        create_topic(client, NewTopic("empty", 1))
+        create(client, NewTopic("orders", 3, configs={"retention.ms": "86400000"}), NewTopic("odd", 1))
     producer = Producer({"bootstrap.servers": served.bootstrap, "compression.type": "lz4", "linger.ms": 5})
     for number in range(ORDERS):
         producer.produce("orders", f'{{"id": {number}, "total": {number / 10}}}', f"customer-{number % 50}")
@@ -42,7 +41,7 @@ def app(served: Served) -> ASGIApp:
 
 
 def values_in(text: str) -> list[str]:
-    return [unescape(each) for each in re.findall(r"<bdi>(.*)</bdi></td>\n  </tr>", text)]
+    return [unescape(re.sub("<.*?>", "", each)) for each in re.findall(r"<bdi>(.*)</bdi></td>\n  </tr>", text)]
 
 
 def whole(app: ASGIApp, address: str) -> list[str]:
@@ -52,7 +51,7 @@ def whole(app: ASGIApp, address: str) -> list[str]:
         answer = ask(app, address)
         assert answer.status == 200, answer.text
         values += values_in(answer.text)
-        link = re.search(r'<a class="button" href="([^"]+)"', answer.text)
+        link = re.search(r'href="([^"]+)" data-way', answer.text)
         if link is None:
             return values
         address = unescape(link[1])
@@ -77,7 +76,10 @@ def test_a_reading_begins_at_an_offset_or_a_time(app: ASGIApp) -> None:
 
 def test_a_search_finds_what_fits(app: ASGIApp) -> None:
     assert len(whole(app, "/topics/orders?q=CUSTOMER-7")) == ORDERS / 50
-    assert len(whole(app, "/topics/orders?q=total%3E69.85&in=field")) == 1
+    assert len(whole(app, "/topics/orders?q=total%3E69.85&by=field")) == 1
+    assert len(whole(app, "/topics/orders?q=%5Ecustomer-4%5B0-4%5D%24&by=regex")) == ORDERS / 10
+    assert whole(app, "/topics/orders?q=customer-7&in=value") == []
+    assert "RE2 cannot use" in ask(app, "/topics/orders?q=%28&by=regex").text
     assert "Everything was searched" in ask(app, "/topics/orders?q=nothing-like-that").text
 
 
@@ -109,7 +111,7 @@ def test_a_reading_can_be_saved(app: ASGIApp) -> None:
     rows = list(csv.reader(io.StringIO(ask(app, "/topics/odd/download?as=csv").text)))
     assert rows[0][-3:] == ["key", "value", "headers"]
     assert [row[3:] for row in rows[1:2]] == [[SCRIPT, SCRIPT, f"{SCRIPT}={SCRIPT}"]]
-    assert "names no field" in ask(app, "/topics/orders/download?q=x&in=field").text
+    assert "names no field" in ask(app, "/topics/orders/download?q=x&by=field").text
 
 
 def test_a_record_that_is_not_there_is_told(app: ASGIApp) -> None:
@@ -126,16 +128,16 @@ def test_settings_stand_beside_what_held_otherwise(app: ASGIApp) -> None:
 
 def test_a_group_shows_its_lag_and_why(app: ASGIApp) -> None:
     address = "id=%3Cscript%3Ealert%281%29%3C%2Fscript%3E"
-    assert "behind" in ask(app, f"/group?{address}").text
+    assert "<h2>Lag</h2>" in ask(app, f"/group?{address}").text
     assert "It last rebalanced" in ask(app, f"/group/explanation?{address}").text
     assert ask(app, "/group?id=nobody").status == 404
 
 
 def test_the_nodes_are_there(app: ASGIApp) -> None:
     text = ask(app, "/nodes").text
-    assert "active controller" in text and "Quorum" in text
+    assert "works as Apache Kafka" in text and "active controller" in ask(app, "/nodes/quorum").text
 
 
 def test_the_overview_has_what_doctor_finds(app: ASGIApp) -> None:
-    assert "Nothing is wrong" in ask(app, "/findings").text
-    assert "Groups that are behind" in ask(app, "/").text
+    assert "barnabas doctor" in ask(app, "/findings").text
+    assert "Groups by lag" in ask(app, "/").text

@@ -55,7 +55,7 @@ def info_of(client: Client) -> Row:
         "cluster": view.cluster_id,
         # Brokers of KRaft name any of them as the controller, for old clients.
         "controller": view.controller_id if quorum is None else quorum[0].leader_id,
-        "version": _release(features.get(METADATA_VERSION), is_highest=False),
+        "version": release_of(features.get(METADATA_VERSION), is_highest=False),
         "brokers": [_broker_row(client, each) for each in sorted(brokers(client), key=lambda each: each.broker_id)],
         "quorum": [] if quorum is None else quorum_rows(*quorum),
         "features": [
@@ -76,7 +76,7 @@ def _broker_row(client: Client, broker: Broker) -> Row:
     release = None
     if not broker.is_fenced:
         with suppress(ClientError):  # It may have just gone.
-            release = _release(describe_features(client, broker.broker_id).get(METADATA_VERSION), is_highest=True)
+            release = release_of(describe_features(client, broker.broker_id).get(METADATA_VERSION), is_highest=True)
     return {
         "broker": broker.broker_id,
         "address": f"{broker.host}:{broker.port}" if ":" not in broker.host else f"[{broker.host}]:{broker.port}",
@@ -86,7 +86,7 @@ def _broker_row(client: Client, broker: Broker) -> Row:
     }
 
 
-def _release(version: Feature | None, *, is_highest: bool) -> str | None:
+def release_of(version: Feature | None, *, is_highest: bool) -> str | None:
     """Returns the release of Apache Kafka whose metadata it is."""
     level = 0 if version is None else version.highest if is_highest else version.level
     try:

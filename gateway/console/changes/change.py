@@ -2,29 +2,37 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from client.client import Client
-from gateway.console.looks import Scene
-from gateway.console.pages import Fields
+from client.errors import ClientError
+from gateway.console.asked import Asked
 
-
-class Asked(NamedTuple):
-    """What a page or a form is about."""
-
-    client: Client
-    scene: Scene
-    path: Mapping[str, str]
-    """The names in the path of the address, such as `topic`."""
-    fields: Fields
-    """What the address has behind it; in a form what the visitor has filled in, too."""
+SPREAD_S: Final = 3.0
+PAUSE_S: Final = 0.02
 
 
 class Change(NamedTuple):
     path: str
     template: str
     ask: Callable[[Asked], Mapping[str, Any]]
-    """Returns what the page shows before anything is changed."""
+    """Returns the values of the page that asks, before anything is changed."""
     do: Callable[[Asked], str]
     """Makes the change, and returns the address of the page that shows it. Raises ClientError."""
+    done: str
+    """A key of `pages.DONE`."""
+
+
+def nothing(asked: Asked) -> Mapping[str, Any]:
+    return {}
+
+
+def until(is_shown: Callable[[], object]) -> None:
+    """Waits a short time for the brokers to learn of a change from the controller, so that the next page shows it."""
+    until_s = time.monotonic() + SPREAD_S
+    try:
+        while not is_shown() and time.monotonic() < until_s:
+            time.sleep(PAUSE_S)
+    except ClientError:
+        return  # The change is made, even if the visitor may not see it.

@@ -14,8 +14,8 @@ from client.offsets import Offsets, leaders, offsets_since, within_log
 from commands.clusters.choices import unknown
 from commands.clusters.group.changes import check_unused
 from commands.places import END, START, offsets_of
-from gateway.console.changes.change import Asked
-from gateway.console.pages import Fields
+from gateway.console.asked import Asked, Fields
+from gateway.console.problems import text_of
 from gateway.console.views.records import moment_ms
 from protocol.ids import TopicPartition
 
@@ -34,10 +34,11 @@ def planned(asked: Asked) -> Mapping[str, Any]:
     client, fields = asked.client, asked.fields
     group = fields["id"]
     now = {partition: position.offset for partition, position in committed(client, group).items()}
+    read = {each.topic for each in now}
     found: dict[str, Any] = {
         "group": group,
-        "read": sorted({each.topic for each in now}),
-        "others": [topic.name for topic in asked.scene.snapshot.topics if not topic.name.startswith("__")],
+        "read": sorted(read),
+        "others": [name for name in asked.scene.topics if name not in read and not name.startswith("__")],
         "moves": [],
         "plan": "",
         "trouble": "",
@@ -47,7 +48,7 @@ def planned(asked: Asked) -> Mapping[str, Any]:
             check_unused(client, group)
             moves = list(_moves(client, fields, now))
         except ClientError as error:
-            return {**found, "trouble": str(error)}
+            return {**found, "trouble": text_of(error, asked.site.user)}
         found["moves"] = moves
         found["plan"] = "\n".join(f"{each.new} {each.partition.partition} {each.partition.topic}" for each in moves)
     return found
@@ -58,6 +59,10 @@ def _moves(client: Client, fields: Fields, now: Offsets) -> Iterator[Move]:
     partitions = list(leaders(client, [topic])) if topic else sorted(now)
     if not partitions:
         raise unknown(topic, {each.topic for each in now}, "topic") if topic else ClientError("It has no offsets yet")
+    if wanted := fields["partition"].strip():
+        partitions = [each for each in partitions if str(each.partition) == wanted]
+        if not partitions:
+            raise ClientError(f"There is no partition {wanted} here")
     for partition, new in sorted(_places(client, fields, partitions, now).items()):
         yield Move(partition, now.get(partition), new)
 

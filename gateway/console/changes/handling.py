@@ -7,41 +7,41 @@ from typing import Final
 
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import Response
 from starlette.routing import Route
 
-from client.errors import ClientError, with_remedy
-from gateway.console.changes.change import Asked, Change
-from gateway.console.pages import Fields, Pages
-from gateway.console.site import Site
+from client.errors import ClientError
+from gateway.console.asked import Asked
+from gateway.console.changes.change import Change
+from gateway.console.pages import Pages, go_on
+from gateway.console.problems import text_of
 from gateway.http.forms import form_of
 
 REFUSED: Final = 400
 
 
-def route_of(change: Change, site: Site, pages: Pages) -> Route:
+def route_of(change: Change, pages: Pages) -> Route:
     def ask(request: Request, filled: Mapping[str, str], problem: str = "") -> Response:
-        fields = Fields({**request.query_params, **filled})
-        scene = site.looks.scene()
-        with site.clients.lend() as client:
-            values = change.ask(Asked(client, scene, request.path_params, fields))
+        with Asked(request, filled) as asked:
+            values = change.ask(asked)
         status = REFUSED if problem else 200
-        return pages.show(request, change.template, status, fields=fields, problem=problem, **values)
+        return pages.show(request, change.template, status, fields=asked.fields, problem=problem, **values)
 
     def do(request: Request, filled: Mapping[str, str]) -> Response:
-        scene = site.looks.scene()
+        asked = Asked(request, filled)
         try:
-            with site.clients.lend() as client:
-                fields = Fields({**request.query_params, **filled})
-                address = change.do(Asked(client, scene, request.path_params, fields))
+            with asked:
+                address = change.do(asked)
         except ClientError as error:
-            return ask(request, filled, with_remedy(error))
-        site.looks.refresh()
-        return RedirectResponse(address, 303)
+            return ask(request, filled, text_of(error, asked.site.user))
+        asked.site.looks.refresh()
+        return go_on(address, change.done)
 
     async def handle(request: Request) -> Response:
-        if request.method == "POST":
-            return await run_in_threadpool(do, request, await form_of(request))
-        return await run_in_threadpool(ask, request, {})
+        filled = await form_of(request) if request.method == "POST" else {}
+        # The button `check` shows the page again, with a form that is too large for an address.
+        return await run_in_threadpool(
+            do if request.method == "POST" and "check" not in filled else ask, request, filled
+        )
 
     return Route(change.path, handle, methods=["GET", "POST"])

@@ -5,60 +5,92 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
+
+import msgspec
 
 from client.errors import ClientError
+from client.offsets import leaders
 from client.produce import partition_for_key, write_record
-from gateway.console.changes.change import Asked
-from gateway.console.changes.topics import address_of, one_topic
+from client.schemas.errors import Misfit
+from client.schemas.wire import HEAD_BYTES, ID_MAX
+from commands.clusters.choices import unknown
+from gateway.console.asked import Asked, Fields
+from gateway.console.changes.topics import address_of
+from gateway.console.records.decoding import Json
+from gateway.console.records.drafts import BASE64, NULL, TEXT, as_field, from_field, header_lines, headers_in
 from gateway.console.views.lists import int_of
-from gateway.console.views.records import record_at
+from gateway.console.views.records import decoding_for, record_at
+from gateway.console.views.topics import one_topic
 from protocol.ids import TopicPartition
-from protocol.records.record import Header, Record
+from protocol.records.record import Record
+
+SUBJECT: Final = "subject"
+SCHEMA_ID: Final = "id"
+FORMS: Final = {TEXT: "Text", BASE64: "Base64", NULL: "Null"}
+WITH_SCHEMA: Final = {SUBJECT: "JSON for a subject", SCHEMA_ID: "JSON for a schema id"}
 
 
 def draft(asked: Asked) -> Mapping[str, Any]:
-    """Returns the form: empty, with what was typed before, or with the record that `like` names, such as 0-1234."""
-    fields = asked.fields
-    found = {name: fields[name] for name in ("key", "value", "headers", "partition")}
-    if fields["like"] and "value" not in fields:
-        partition, _, offset = fields["like"].partition("-")
-        where = TopicPartition(asked.path["topic"], int_of(partition, -1))
-        found = _as_fields(record_at(asked.client, where, int_of(offset, -1)))
-    return {**one_topic(asked), "draft": found}
+    """Returns the form: empty, as it was typed before, or with the record that `like` names, such as 0-1234."""
+    found = asked.fields
+    if found["like"] and "value" not in found:
+        partition, _, offset = found["like"].partition("-")
+        record = record_at(asked.client, TopicPartition(asked.topic.name, int_of(partition, -1)), int_of(offset, -1))
+        decoding = decoding_for(asked)
+        record = record if decoding is None else decoding.decoded(record)
+        key = {} if record.key is None else _fields(asked, "key", record.key)
+        found = Fields({"headers": header_lines(record.headers), **key, **_fields(asked, "value", record.value)})
+    return {**one_topic(asked), "draft": found, "forms": FORMS | WITH_SCHEMA if asked.site.serde else FORMS}
 
 
-def _as_fields(record: Record) -> dict[str, str]:
-    try:
+def _fields(asked: Asked, part: str, data: bytes | None) -> dict[str, str]:
+    if isinstance(data, Json):
+        text = msgspec.json.format(data, indent=2).decode()
+        message = asked.serde.registry.schema(data.schema_id).message_of(data.stored[HEAD_BYTES:]) or ""
         return {
-            "key": (record.key or b"").decode(),
-            "value": (record.value or b"").decode(),
-            "headers": "\n".join(f"{name}={(value or b'').decode()}" for name, value in record.headers),
-            "partition": "",
+            part: text,
+            f"{part}-form": SCHEMA_ID,
+            f"{part}-schema": str(data.schema_id),
+            f"{part}-message": message,
         }
-    except UnicodeDecodeError:
-        raise ClientError("The record is not text, and a form can only hold text") from None
+    form, text = as_field(data)
+    return {part: text, f"{part}-form": form}
 
 
 def write(asked: Asked) -> str:
-    fields, name = asked.fields, asked.path["topic"]
-    count = len(one_topic(asked)["topic"].partitions)
-    # Forms have the line ends of Windows.
-    value = None if fields["tombstone"] else fields["value"].replace("\r\n", "\n").encode()
-    key = fields["key"].encode() or None
-    if value is None and key is None:
-        raise ClientError("A tombstone deletes the records with its key, and this one has no key")
-    number = int_of(fields["partition"], -1)
-    if number < 0:
-        number = secrets.randbelow(count) if key is None else partition_for_key(key, count)
-    headers = [_header(line) for line in fields["headers"].splitlines() if line.strip()]
-    partition = TopicPartition(name, number)
-    offset = write_record(asked.client, partition, Record(0, time.time_ns() // 1_000_000, key, value, headers))
+    fields = asked.fields
+    name = fields["to"].strip() or asked.topic.name
+    key = _data(asked, name, "key") if fields["key"] or fields["key-form"] == BASE64 else None
+    value = _data(asked, name, "value")
+    record = Record(0, time.time_ns() // 1_000_000, key, value, headers_in(fields["headers"]))
+    number = _partition(asked, name, key)
+    offset = write_record(asked.client, TopicPartition(name, number), record)
     return address_of(name, f"/records/{number}/{offset}")
 
 
-def _header(line: str) -> Header:
-    name, equals, value = line.partition("=")
-    if not equals:
-        raise ClientError(f"{line!r} is no header: write NAME=VALUE, each on its own line")
-    return name, value.encode()
+def _data(asked: Asked, topic: str, part: str) -> bytes | None:
+    form, text, schema = asked.fields[f"{part}-form"], asked.fields[part], asked.fields[f"{part}-schema"].strip()
+    if form not in WITH_SCHEMA:
+        return from_field(form, text, part)
+    schema_id = int_of(schema, 0) if form == SCHEMA_ID else asked.serde.registry.version(schema or f"{topic}-{part}").id
+    if not 0 < schema_id <= ID_MAX:
+        raise ClientError(f"{schema!r} is no id of a schema: write a number")
+    try:
+        return asked.serde.encode(msgspec.json.decode(text), schema_id, asked.fields[f"{part}-message"].strip() or None)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ClientError(f"The {part} is not JSON: {error}") from None
+    except Misfit as error:
+        raise ClientError(f"The {part} does not fit schema {schema_id}: {error}") from None
+
+
+def _partition(asked: Asked, topic: str, key: bytes | None) -> int:
+    count = len(leaders(asked.client, [topic[:250]], "write"))
+    if not count:
+        raise unknown(topic[:250], asked.scene.topics, "topic")
+    wanted = asked.fields["partition"].strip()
+    if not wanted:
+        return secrets.randbelow(count) if key is None else partition_for_key(key, count)
+    if int_of(wanted, count) >= count:
+        raise ClientError(f"{topic} has no partition {wanted}: it has 0 to {count - 1}")
+    return int(wanted)

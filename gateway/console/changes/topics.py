@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import quote
 
-from client.client import Client
 from client.configs import TOPIC, Resource, alter_configs
 from client.errors import ClientError, Refused
 from client.offsets import EARLIEST, LATEST, leaders, offsets_at
 from client.records import delete_records
-from client.topics import CLUSTER_DEFAULT, CREATION_PAUSE_S, CREATION_S, NewTopic, add_partitions, create_topic
+from client.topics import CLUSTER_DEFAULT, NewTopic, add_partitions, create_topic
 from client.topics import delete_topics as delete
 from commands.clusters.settings import explained
 from commands.clusters.topic.trim import COMPACTED
-from gateway.console.changes.change import Asked
-from gateway.console.views.topics import reader_rows, setting_rows, topic_of, topic_row
+from gateway.console.asked import Asked
+from gateway.console.changes.change import until
+from gateway.console.views.settings import setting_rows
+from gateway.console.views.topics import one_topic
 from protocol.errors import ErrorCode
 
 PARTITIONS_MAX: Final = 10_000
@@ -25,20 +25,6 @@ PARTITIONS_MAX: Final = 10_000
 
 def address_of(topic: str, tab: str = "") -> str:
     return f"/topics/{quote(topic, safe='')}{tab}"
-
-
-def one_topic(asked: Asked) -> Mapping[str, Any]:
-    """Returns what all pages about one topic show."""
-    topic = topic_of(asked.scene, asked.path["topic"])
-    return {"topic": topic, "row": topic_row(asked.scene, topic, 0.0), "scene": asked.scene}
-
-
-def with_readers(asked: Asked) -> Mapping[str, Any]:
-    return {**one_topic(asked), "readers": reader_rows(asked.scene, asked.path["topic"])}
-
-
-def nothing(asked: Asked) -> Mapping[str, Any]:
-    return {}
 
 
 def create(asked: Asked) -> str:
@@ -51,7 +37,7 @@ def create(asked: Asked) -> str:
     replicas = _count(fields["replicas"], "replicas")
     with explained("topic", settings):
         create_topic(asked.client, NewTopic(name, partitions, replicas, configs=settings))
-    _wait(asked.client, name, is_there=True)
+    until(lambda: None not in (leaders(asked.client, [name]).values() or [None]))
     return address_of(name)
 
 
@@ -73,14 +59,14 @@ def _count(text: str, things: str) -> int:
 
 
 def delete_topic(asked: Asked) -> str:
-    name = asked.path["topic"]
+    name = asked.topic.name
     delete(asked.client, [name])
-    _wait(asked.client, name, is_there=False)
+    until(lambda: not leaders(asked.client, [name]))
     return "/topics"
 
 
 def empty(asked: Asked) -> str:
-    name = asked.path["topic"]
+    name = asked.topic.name
     partitions = leaders(asked.client, [name], "delete")
     starts, ends = (offsets_at(asked.client, partitions, place) for place in (EARLIEST, LATEST))
     _, refused = delete_records(asked.client, {each: end for each, end in ends.items() if end > starts[each]})
@@ -90,13 +76,15 @@ def empty(asked: Asked) -> str:
 
 
 def extend(asked: Asked) -> str:
-    name = asked.path["topic"]
-    add_partitions(asked.client, {name: _count(asked.fields["partitions"] or "0", "partitions")})
+    name = asked.topic.name
+    count = _count(asked.fields["partitions"] or "0", "partitions")
+    add_partitions(asked.client, {name: count})
+    until(lambda: len(leaders(asked.client, [name])) >= count)
     return address_of(name, "/partitions")
 
 
 def one_setting(asked: Asked) -> Mapping[str, Any]:
-    for row in setting_rows(asked.client, asked.path["topic"]):
+    for row in setting_rows(asked.client, Resource(TOPIC, asked.topic.name)):
         if row.key == asked.fields["key"]:
             return {**one_topic(asked), "setting": row}
     raise ClientError(f"Topics have no setting {asked.fields['key']!r}")
@@ -106,16 +94,9 @@ def change_setting(asked: Asked) -> str:
     """Sets a setting, or with the button `unset` has the default hold again."""
     name, key, value = asked.path["topic"], asked.fields["key"], asked.fields["value"].strip()
     is_unset = bool(asked.fields["unset"])
+    before = one_setting(asked)["setting"]
     with explained("topic", {key: None if is_unset else value}):
         alter_configs(asked.client, Resource(TOPIC, name), {} if is_unset else {key: value}, [key] if is_unset else [])
+    if before.is_own == is_unset or (before.is_own and before.value != value):
+        until(lambda: one_setting(asked)["setting"] != before)
     return address_of(name, "/settings")
-
-
-def _wait(client: Client, name: str, *, is_there: bool) -> None:
-    """Waits until the brokers know of a change that the controller has made, so that the next page shows it."""
-    until_s = time.monotonic() + CREATION_S
-    while time.monotonic() < until_s:
-        there = leaders(client, [name])
-        if (bool(there) and None not in there.values()) if is_there else not there:
-            return
-        time.sleep(CREATION_PAUSE_S)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+from codecs import BOM_UTF8
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
@@ -18,7 +19,8 @@ from gateway.console.records.shown import shown
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
 
-HEADING: Final = b"time,partition,offset,key,value,headers\r\n"
+HEADING: Final = BOM_UTF8 + b"time,partition,offset,key,value,headers\r\n"
+"""Without the mark, Excel does not read the file as UTF-8."""
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
 """A cell that begins so is a formula for spreadsheets, and could call programs or send data away."""
 _WHOLE: Final = 1 << 40
@@ -27,7 +29,7 @@ Write = Callable[[TopicPartition, Sequence[Record]], bytes]
 
 
 def lines(client: Client, topic: str, cursor: Cursor, search: Search, write: Write) -> Iterator[bytes]:
-    """Yields what `write` makes of the records, partition by partition from the oldest on."""
+    """Yields the records as `write` has them, from the oldest on. A piece is empty where a search found nothing."""
     found: dict[int, list[Record]] = {}
 
     def take(number: int, record: Record) -> bool:
@@ -36,8 +38,7 @@ def lines(client: Client, topic: str, cursor: Cursor, search: Search, write: Wri
 
     parts = {number: Part(min(span), max(span)) for number, span in cursor.spans.items()}
     for _ in steps(client, topic, parts, search, take):
-        for number, records in found.items():
-            yield write(TopicPartition(topic, number), records)
+        yield b"".join(write(TopicPartition(topic, number), records) for number, records in found.items())
         found.clear()
 
 
@@ -69,4 +70,4 @@ def _text(data: bytes | None) -> str:
 
 
 def _cell(text: str) -> str:
-    return f"'{text}" if text.startswith(_FORMULA) else text
+    return f"'{text}" if text.lstrip(" \n").startswith(_FORMULA) else text

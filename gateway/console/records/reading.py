@@ -11,7 +11,7 @@ from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_l
 from gateway.console.records.cursor import Cursor, Span, Way
 from gateway.console.records.merging import Found, merge
 from gateway.console.records.scanning import Part, scan
-from gateway.console.records.searching import Everything, Search
+from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row
 from protocol.ids import TopicPartition
 
@@ -57,7 +57,7 @@ def begin(
 def read(client: Client, topic: str, cursor: Cursor, search: Search, count: int) -> Page:
     """Returns the next records. Raises ClientError."""
     if cursor.way is Way.LIVE:
-        cursor = _followed(client, topic, cursor, count if isinstance(search, Everything) else None)
+        cursor = _followed(client, topic, cursor, count if search.matcher is None else None)
     rows: list[Row] = []
     until_s = time.monotonic() + TURN_S
     while cursor.left and len(rows) < count and time.monotonic() < until_s:

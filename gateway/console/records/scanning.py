@@ -122,8 +122,4 @@ class _Scan:
         part = self._left[number]
         if batch.base_offset >= part.end:
             return False
-        return not self._search.may_be_in(batch.payload()) or all(
-            self._take(number, record)
-            for record in batch.records()
-            if start <= record.offset < part.end and self._search.fits(record)
-        )
+        return all(self._take(number, record) for record in self._search.among(batch, start, part.end))

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from client.escaping import escape, escape_lines
+from gateway.console.records.decoding import Json
 from protocol.records.record import Record
 
 CUT: Final = 400
@@ -34,6 +35,8 @@ class Shown(NamedTuple):
     text: str
     size: int
     is_cut: bool = False
+    schema_id: int | None = None
+    schema_type: str = ""
 
 
 def row_of(partition: int, record: Record) -> Row:
@@ -53,6 +56,9 @@ def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False
         return Shown("null", "null", 0)
     if not data:
         return Shown("nothing", "empty", 0)
+    if isinstance(data, Json):
+        found = shown(bytes(data), limit, is_spread=is_spread)
+        return found._replace(size=len(data.stored), schema_id=data.schema_id, schema_type=data.schema_type)
     beginning, is_cut = data[:limit], len(data) > limit
     text = _text(beginning, is_cut=is_cut)
     if text is None:

@@ -1,191 +1,203 @@
 // Keeps pages up to date. They work without it: it only follows links that a visitor could follow, and takes parts of
-// the pages behind them.
+// the pages behind them. `records.js` and `keys.js` build on it.
 "use strict";
 
-const LIVE_ROWS_MAX = 500;
-const SEARCH_ROWS = 200; // A search pauses when it has found so many more.
+const LIVE_MS = 2000;
+const AGAIN_MS = 10000;
+const NO_ANSWER = "The console does not answer.";
 const $ = (selector, within = document) => within.querySelector(selector);
 const $$ = (selector, within = document) => [...within.querySelectorAll(selector)];
+const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 
 async function pageAt(address, signal) {
   const answer = await fetch(address, { signal, headers: { accept: "text/html" } });
-  return new DOMParser().parseFromString(await answer.text(), "text/html");
+  if (answer.status === 401 || new URL(answer.url).pathname === "/login") location.reload(); // The login has ended.
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  showTimes(page);
+  return page;
 }
 
-function localTimes(within) {
+const problemIn = (page) => $(".problem[role=alert]", page)?.textContent ?? NO_ANSWER;
+const problem = (text) => Object.assign(document.createElement("p"), { className: "problem", textContent: text });
+
+// Times are shown in the visitor's zone.
+
+const two = (number) => String(number).padStart(2, "0");
+const clockOf = (when) => `${two(when.getHours())}:${two(when.getMinutes())}:${two(when.getSeconds())}`;
+
+function showTimes(within) {
   for (const time of $$("time[data-ms]", within)) {
     const when = new Date(Number(time.dataset.ms));
-    const two = (number) => String(number).padStart(2, "0");
-    const clock = `${two(when.getHours())}:${two(when.getMinutes())}:${two(when.getSeconds())}`;
+    if (Number.isNaN(when.getTime())) continue;
     const isToday = when.toDateString() === new Date().toDateString();
-    const date = `${when.getFullYear()}-${two(when.getMonth() + 1)}-${two(when.getDate())}`;
-    time.title = `${time.dateTime} (${date} ${clock} here)`;
-    time.textContent = `${isToday ? "" : `${date} `}${clock}.${String(when.getMilliseconds()).padStart(3, "0")}`;
+    const date = isToday ? "" : `${when.getFullYear()}-${two(when.getMonth() + 1)}-${two(when.getDate())} `;
+    const exact = time.closest("#records, #record") ? `.${String(when.getMilliseconds()).padStart(3, "0")}` : "";
+    time.title = time.dateTime;
+    time.textContent = date + clockOf(when) + exact;
+    time.classList.toggle("today", isToday);
   }
-}
-
-function replace(old, page) {
-  const found = page.getElementById(old.id);
-  if (!found) return;
-  localTimes(found);
-  old.replaceWith(found);
 }
 
 // Parts that change by themselves.
 
-function isBusy(element) {
+// Takes the newer content. The keyboard's place, open details and the scroll stay, and selected text is left alone.
+function renew(old, page) {
+  const found = page.getElementById(old.id);
   const selection = getSelection();
-  return element.contains(document.activeElement) || (!selection.isCollapsed && element.contains(selection.anchorNode));
+  if (!found || found.innerHTML === old.innerHTML) return;
+  if (!selection.isCollapsed && old.contains(selection.anchorNode)) return;
+  const focusable = "a, button, summary, [tabindex]";
+  const name = (each) => `${each.tagName} ${each.getAttribute("href") ?? each.ariaLabel ?? each.textContent}`;
+  const focused = old.contains(document.activeElement) && name(document.activeElement);
+  const opened = new Map($$("summary", old).map((each) => [each.textContent, each.parentNode.open]));
+  const scrolled = $(".wide", old)?.scrollLeft;
+  old.replaceChildren(...found.childNodes);
+  for (const each of $$("summary", old)) each.parentNode.open = opened.get(each.textContent) ?? each.parentNode.open;
+  if (scrolled) $(".wide", old)?.scrollTo(scrolled, 0);
+  if (focused) $$(focusable, old).find((each) => name(each) === focused)?.focus({ preventScroll: true });
+  point();
 }
+
+let isPressed = false; // A click is lost if its link is replaced between press and release.
+addEventListener("pointerdown", () => (isPressed = true));
+for (const kind of ["pointerup", "pointercancel", "click"]) addEventListener(kind, () => (isPressed = false));
 
 async function keepLive() {
-  const seconds = Math.min(...$$("[data-live]").map((each) => Number(each.dataset.live)));
-  if (!Number.isFinite(seconds)) return;
-  for (;;) {
-    await new Promise((done) => setTimeout(done, seconds * 1000));
+  while ($("[data-live]")) {
+    await pause(LIVE_MS);
     if (document.hidden) continue;
-    try {
-      const page = await pageAt(location.href);
-      for (const each of $$("[data-live]")) if (!isBusy(each)) replace(each, page);
-      document.body.classList.remove("stale");
-    } catch {
-      document.body.classList.add("stale");
+    const here = location.href;
+    const page = await pageAt($("[data-live-from]")?.dataset.liveFrom ?? here).catch(() => null);
+    const isWhole = page && $("[data-live]", page);
+    $("#stale").hidden = Boolean(isWhole);
+    if (!isWhole) $("#stale").textContent = `This page is out of date. ${page ? problemIn(page) : NO_ANSWER}`;
+    else if (here === location.href && !isPressed) for (const each of $$("[data-live]")) renew(each, page);
+  }
+}
+
+// Fills a part that takes long, so that the page need not wait for it.
+async function keepLoaded(element) {
+  for (let isFirst = true; ; isFirst = false) {
+    if (isFirst || !document.hidden) {
+      const page = await pageAt(element.dataset.load).catch(() => null);
+      if (page?.getElementById(element.id)) renew(element, page);
+      else element.replaceChildren(problem(page ? problemIn(page) : NO_ANSWER));
     }
+    await pause(AGAIN_MS);
   }
 }
 
-async function load(element) {
-  const page = await pageAt(element.dataset.load);
-  if (page.getElementById(element.id)) replace(element, page);
-  else element.replaceChildren($(".problem", page) ?? "");
-}
+// Charts show the moment under the pointer.
 
-// Records.
+let pointer = null;
 
-let following = null;
-
-async function more(link) {
-  const way = link.dataset.way;
-  const body = $("#records tbody");
-  const until = body.rows.length + SEARCH_ROWS;
-  following = new AbortController();
-  const { signal } = following;
-  try {
-    while (link && !signal.aborted) {
-      if (way) showStop();
-      if (way === "live") await new Promise((done) => setTimeout(done, 700));
-      if (document.hidden && way === "live") continue;
-      const page = await pageAt(link.href, signal);
-      if (signal.aborted) return;
-      const next = $("#more", page);
-      if (!next) {
-        $("#more").replaceWith($(".problem", page));
-        return;
-      }
-      const rows = $$("#records tbody tr", page);
-      localTimes(page);
-      if (way === "live") {
-        body.prepend(...rows.reverse());
-        while (body.rows.length > LIVE_ROWS_MAX) body.lastElementChild.remove();
-      } else body.append(...rows);
-      $("#more").replaceWith(next);
-      link = $("a", next);
-      if (!way || (way === "search" && body.rows.length >= until)) return;
-    }
-  } catch (error) {
-    if (error.name !== "AbortError") $("#more").prepend("The console does not answer. ");
-  } finally {
-    following = null;
+function point() {
+  for (const chart of $$("[data-moments]")) {
+    const box = chart.getBoundingClientRect();
+    const isOver = pointer && pointer.x >= box.left && pointer.x <= box.right && pointer.y >= box.top && pointer.y <= box.bottom;
+    const distance = ([x]) => Math.abs(box.left + (x * box.width) / 100 - pointer.x);
+    const [near] = isOver ? JSON.parse(chart.dataset.moments).sort((one, other) => distance(one) - distance(other)) : [];
+    $(".rule", chart).setAttribute("d", near ? `M${near[0]},0V100` : "");
+    $(".pointed", chart.closest(".figure")).textContent = near ? `${near[2]} at ${clockOf(new Date(near[1]))}` : "";
   }
 }
 
-function showStop() {
-  const link = $("#more a");
-  const stop = Object.assign(document.createElement("button"), { type: "button", textContent: "Stop" });
-  stop.addEventListener("click", () => {
-    following?.abort();
-    stop.remove();
-    link.hidden = false;
-  });
-  link.hidden = true;
-  link.after(stop);
+addEventListener("pointermove", (event) => {
+  pointer = { x: event.clientX, y: event.clientY };
+  point();
+});
+
+// Forms.
+
+// `data-when="from offset time"` shows an element while the field `from` has one of these values.
+function showFields(form) {
+  for (const each of $$("[data-when]", form)) {
+    const [name, ...values] = each.dataset.when.split(" ");
+    const { value } = form.elements.namedItem(name);
+    each.hidden = values.length > 0 && !values.includes(value);
+    for (const field of each.name ? [each] : $$("input", each)) field.disabled = each.hidden;
+    if (each.dataset.hints) each.placeholder = JSON.parse(each.dataset.hints)[value] ?? "";
+  }
 }
 
-async function open(row) {
-  const below = row.nextElementSibling;
-  if (below?.classList.contains("opened")) {
-    below.remove();
-    return;
-  }
-  const page = await pageAt($("a", row).href);
-  const opened = document.createElement("tr");
-  opened.className = "opened";
-  const cell = opened.insertCell();
-  cell.colSpan = [...row.cells].filter((each) => each.offsetParent).length; // A phone has fewer.
-  localTimes(page);
-  cell.append($("#record", page) ?? $(".problem", page));
-  row.after(opened);
+// Addresses are short: they have no empty fields, and a zone only beside a time.
+function addressOf(form) {
+  const fields = new FormData(form);
+  if (!["from", "to"].some((name) => fields.get(name) === "time")) fields.delete("zone");
+  const query = new URLSearchParams([...fields].filter(([, value]) => value)).toString();
+  return location.pathname + (query && `?${query}`);
 }
 
-// What visitors do.
+let filtering = null;
 
-document.addEventListener("click", (event) => {
-  const { target } = event;
-  if (event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
-  const link = target.closest("#more a");
-  const row = target.closest("#records tbody tr:not(.opened)");
-  if (link) {
-    event.preventDefault();
-    more(link);
-  } else if (row && getSelection().isCollapsed) {
-    event.preventDefault();
-    open(row);
-  } else if (target.closest("[data-copy]")) {
-    navigator.clipboard.writeText($("pre", target.closest("section")).textContent);
-    target.textContent = "Copied";
-  }
+async function filter(form) {
+  filtering?.abort();
+  filtering = new AbortController();
+  history.replaceState(null, "", addressOf(form));
+  const page = await pageAt(location.href, filtering.signal).catch(() => null);
+  if (page) renew($("#list"), page);
+}
+
+document.addEventListener("input", ({ target }) => {
+  if (target.form?.matches("[data-filter]")) filter(target.form);
 });
 
 document.addEventListener("change", ({ target }) => {
-  const form = target.form;
-  const at = form && $("[data-for]", form);
-  if (at && ["from", "to"].includes(target.name)) {
-    at.hidden = !at.dataset.for.split(" ").includes(target.value);
-    if (!at.hidden) {
-      at.value = "";
-      at.focus();
-      return;
-    }
-  }
-  if ("submit" in target.dataset) form.requestSubmit();
+  if (!target.form) return;
+  showFields(target.form);
+  const needed = $(`[name=at][data-when^="${CSS.escape(target.name)} "]:not([hidden])`, target.form);
+  if (needed) {
+    needed.value = "";
+    needed.focus();
+  } else if ("submit" in target.dataset) target.form.requestSubmit();
 });
 
-document.addEventListener("submit", ({ target }) => {
-  // Addresses are short where fields are empty or mean nothing.
-  for (const field of target.method === "get" ? target.elements : []) {
-    if (field.name && (!field.value || (field.hidden && !("zone" in field.dataset)))) field.disabled = true;
-  }
+document.addEventListener("submit", (event) => {
+  if (event.target.method !== "get") return;
+  event.preventDefault();
+  location.assign(addressOf(event.target));
 });
 
-document.addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, textarea")) return;
-  const field = $(`[data-key="${CSS.escape(event.key)}"]`);
-  if (field) {
-    event.preventDefault();
-    field.focus();
-    field.select?.();
-  }
-});
+// Buttons.
 
-addEventListener("pageshow", () => {
-  for (const field of $$("form :disabled")) field.disabled = false;
+async function copy(button) {
+  const from = button.dataset.copy;
+  const text = from ? await (await fetch(from)).text() : $("pre", button.closest("[data-copied]")).textContent;
+  try {
+    await navigator.clipboard.writeText(text);
+  } catch {
+    // Browsers give that API only to pages with TLS, and to localhost.
+    const put = (event) => (event.clipboardData.setData("text/plain", text), event.preventDefault());
+    document.addEventListener("copy", put, { once: true });
+    const isCopied = document.execCommand("copy");
+    document.removeEventListener("copy", put);
+    if (!isCopied) return void (button.textContent = "The browser refuses");
+  }
+  button.textContent = "Copied";
+  await pause(2000);
+  button.textContent = "Copy";
+}
+
+function switchTheme() {
+  const usual = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const theme = (document.documentElement.dataset.theme ?? usual) === "dark" ? "light" : "dark";
+  document.documentElement.dataset.theme = theme;
+  // A visitor who switches back follows the system again.
+  document.cookie = `barnabas-theme=${theme}; path=/; samesite=lax; max-age=${theme === usual ? 0 : 31536000}`;
+}
+
+document.addEventListener("click", ({ target }) => {
+  if (target.matches("[data-copy]")) copy(target);
+  else if (target.matches("[data-theme-switch]")) switchTheme();
+  else if (target.matches("[data-keys]")) $("#keys").showModal();
 });
 
 const minutes = -new Date().getTimezoneOffset();
-const zone = new Date(Math.abs(minutes) * 60000).toISOString().slice(11, 16);
-for (const field of $$("[data-zone]")) if (!field.value) field.value = `${minutes < 0 ? "-" : "+"}${zone}`;
-localTimes(document);
-for (const each of $$("[data-load]")) load(each);
-const first = $("#more a");
-if (first?.dataset.way) more(first);
-else keepLive();
+const zone = `${minutes < 0 ? "-" : "+"}${two(Math.floor(Math.abs(minutes) / 60))}:${two(Math.abs(minutes) % 60)}`;
+for (const field of $$("[data-zone]")) field.value ||= zone;
+addEventListener("pageshow", () => $$("form").forEach(showFields)); // The browser has put typed values back by then.
+$$("form").forEach(showFields);
+showTimes(document);
+$(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
+$$("[data-load]").forEach(keepLoaded);
+keepLive();

@@ -1,32 +1,70 @@
-"""Consumer groups: one with its members and offsets, and why it is as it is."""
+"""Consumer groups: the list, one with its members and offsets, and why it is as it is."""
 
 from __future__ import annotations
 
 import time
-from typing import NamedTuple
+from collections.abc import Mapping
+from typing import Any, Final
 
-from client.client import Client
-from client.groups import Group, describe_group
+from client.groups import DEAD, Member, describe_group
 from client.lag import Reach, whole_reach_of
+from commands.clusters.choices import unknown
 from commands.diagnosis.explaining import group as explaining
 from commands.diagnosis.node_pages import Pages
+from commands.diagnosis.rates import GroupLag
+from gateway.console.asked import Asked
+from gateway.console.charts import chart, count_of
+from gateway.console.views.lists import Columns, listed
+from protocol.ids import by_topic
+
+MEMBERS_MAX: Final = 1000
+_GROUPS: Final[Columns[GroupLag]] = {
+    "name": lambda row: row.group,
+    "state": lambda row: row.state,
+    "lag": lambda row: row.lag,
+    "change": lambda row: row.change_per_s,
+}
+_REACH: Final[Columns[Reach]] = {"name": lambda row: row.partition.topic, "lag": lambda row: row.lag or 0}
 
 
-class GroupPage(NamedTuple):
-    group: Group
-    reach: list[Reach]
-    lag: int
-    unknown: int
-    """In so many partitions nobody knows the lag."""
+def all_groups(asked: Asked) -> Mapping[str, Any]:
+    scene = asked.scene
+    # A look reads the offsets of only a portion of many groups.
+    unread = [
+        GroupLag(name, state, 0, 0.0, lag_is_whole=False)
+        for name, state in scene.look.states.items()
+        if name not in scene.look.positions
+    ]
+    return {
+        "scene": scene,
+        "found": listed([*scene.rates.groups, *unread], _GROUPS, "-lag", asked.fields),
+        "largest": max((each.lag for each in scene.rates.groups), default=0),
+    }
 
 
-def group_page(client: Client, name: str) -> GroupPage:
-    group = describe_group(client, name)
-    reach = sorted(whole_reach_of(client, group), key=lambda each: each.partition)
-    return GroupPage(group, reach, sum(each.lag or 0 for each in reach), sum(each.lag is None for each in reach))
+def one_group(asked: Asked) -> Mapping[str, Any]:
+    name, scene = asked.fields["id"], asked.scene
+    group = describe_group(asked.client, name)
+    if group.state == DEAD:
+        raise unknown(name, scene.look.states, "group")
+    reach = sorted(whole_reach_of(asked.client, group), key=lambda each: each.partition)
+    return {
+        "scene": scene,
+        "group": group,
+        "found": listed(reach, _REACH, "name", asked.fields),
+        "lag": sum(each.lag or 0 for each in reach),
+        "largest": max((each.lag or 0 for each in reach), default=0),
+        "unknown": sum(each.lag is None for each in reach),
+        "members": [(each, _assignment(each)) for each in group.members[:MEMBERS_MAX]],
+        "lags": chart(((each.at_s, each.group_lags.of(name)) for each in scene.points), count_of),
+    }
 
 
-def explanation(client: Client, name: str) -> list[str]:
-    """Returns what `barnabas explain group` says. It takes a second or more."""
-    now_ms = time.time_ns() // 1_000_000
-    return list(explaining.sentences(explaining.look(client, name, now_ms, Pages(client, ()))))
+def _assignment(member: Member) -> list[tuple[str, list[int]]]:
+    return list(by_topic(sorted(member.assignment)).items())
+
+
+def explanation(asked: Asked) -> Mapping[str, Any]:
+    """Returns the sentences of `barnabas explain group`. It takes a second or more."""
+    facts = explaining.look(asked.client, asked.fields["id"], time.time_ns() // 1_000_000, Pages(asked.client, ()))
+    return {"sentences": list(explaining.sentences(facts))}

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, Generic, NamedTuple, TypeAlias, TypeVar
 
 T = TypeVar("T")
+
+Columns: TypeAlias = Mapping[str, Callable[[T], object]]
 
 PAGE_ROWS: Final = 100
 
@@ -23,9 +25,7 @@ class Listed(NamedTuple, Generic[T]):
     """The column that it is sorted by; with a dash in front the largest come first."""
 
 
-def listed(
-    things: Iterable[T], columns: Mapping[str, Callable[[T], object]], usual: str, asked: Mapping[str, str]
-) -> Listed[T]:
+def listed(things: Iterable[T], columns: Columns[T], usual: str, asked: Mapping[str, str]) -> Listed[T]:
     """Returns the page that is `asked` for. `columns` are those that it can be sorted by, the first is the name, which
     `q` looks into."""
     name = next(iter(columns.values()))
@@ -37,7 +37,7 @@ def listed(
     found = sorted((each for each in things if wanted in str(name(each)).lower()), key=name)  # type: ignore[arg-type]
     found.sort(key=key, reverse=sort.startswith("-"))  # type: ignore[arg-type]
     pages = max(1, -(-len(found) // PAGE_ROWS))
-    number = min(int_of(asked.get("page"), 1), pages)
+    number = min(int_of(asked.get("page"), 1), pages) or 1
     return Listed(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort)
 
 

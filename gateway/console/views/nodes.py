@@ -1,26 +1,59 @@
-"""The nodes of the cluster, with their disks."""
+"""The nodes of the cluster: brokers with their settings, the quorum, and log directories."""
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from collections.abc import Mapping
+from typing import Any
 
-from client.client import Client
-from client.errors import ClientError
-from client.log_dirs import Directory, describe_log_dirs
-from commands.clusters.cluster.info import info_of
+from client.cluster import describe_quorum
+from client.configs import BROKER, Resource
+from client.errors import Unsupported, name_of
+from client.features import describe_features
+from client.log_dirs import describe_log_dirs
+from commands.clusters.choices import Unknown
+from commands.clusters.cluster.info import brokers, quorum_rows, release_of
+from gateway.console.asked import Asked
+from gateway.console.problems import text_of
+from gateway.console.views.lists import listed
+from gateway.console.views.settings import setting_rows
+from protocol.features import METADATA_VERSION
 
 
-class NodesPage(NamedTuple):
-    info: Any
-    """What `barnabas cluster info` tells."""
-    directories: list[Directory]
-    failures: dict[int, ClientError]
-    """Why brokers did not tell theirs."""
+def all_brokers(asked: Asked) -> Mapping[str, Any]:
+    scene = asked.scene
+    return {
+        "scene": scene,
+        "brokers": sorted(brokers(asked.client), key=lambda each: each.broker_id),
+        "rates": {each.broker: each for each in scene.rates.brokers},
+        "release": release_of(describe_features(asked.client).get(METADATA_VERSION), is_highest=False),
+    }
 
 
-def nodes_page(client: Client) -> NodesPage:
-    info: Any = info_of(client)
-    directories, failures = describe_log_dirs(
-        client, [each["broker"] for each in info["brokers"] if not each["is_fenced"]]
-    )
-    return NodesPage(info, directories, failures)
+def one_broker(asked: Asked) -> Mapping[str, Any]:
+    broker = asked.path["broker"]
+    if all(each.id != broker for each in asked.scene.snapshot.brokers):
+        raise Unknown(f"Broker {broker} is not in the cluster at this moment")
+    rows = setting_rows(asked.client, Resource(BROKER, str(broker)))
+    columns = {"name": lambda row: row.key, "own": lambda row: row.is_own}
+    return {"broker": broker, "found": listed(rows, columns, "-own", asked.fields)}
+
+
+def quorum(asked: Asked) -> Mapping[str, Any]:
+    try:
+        state, endpoints = describe_quorum(asked.client, of_controllers=False)
+    except Unsupported:
+        return {"scene": asked.scene, "quorum": None}
+    return {"scene": asked.scene, "quorum": state, "rows": quorum_rows(state, endpoints)}
+
+
+def directories(asked: Asked) -> Mapping[str, Any]:
+    scene = asked.scene
+    answering = [each.id for each in scene.snapshot.brokers if each.id not in scene.look.silent]
+    found, failures = describe_log_dirs(asked.client, answering)
+    if failures and not found:
+        raise next(iter(failures.values()))
+    return {
+        "scene": scene,
+        "directories": [(each, name_of(each.error) if each.error else "") for each in found],
+        "failures": {broker: text_of(error, asked.site.user) for broker, error in failures.items()},
+    }

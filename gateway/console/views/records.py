@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentTypeError
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError, Refused
@@ -13,11 +13,15 @@ from client.offsets import leaders
 from client.tail import tail
 from commands.clusters.choices import Unknown
 from commands.terminal.quantities import LONG_MAX, parse_moment
+from gateway.console.asked import Asked
+from gateway.console.problems import text_of
 from gateway.console.records.cursor import Cursor, Way, parse_cursor
+from gateway.console.records.decoding import Decoding
 from gateway.console.records.reading import Page, begin, read
 from gateway.console.records.searching import Search, search_of
-from gateway.console.records.shown import Shown, shown
+from gateway.console.records.shown import shown
 from gateway.console.views.lists import int_of
+from gateway.console.views.topics import one_topic
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
@@ -36,30 +40,44 @@ class RecordsPage(NamedTuple):
     """The partitions that cannot be read."""
 
 
-def records_page(client: Client, topic: str, asked: Mapping[str, str]) -> RecordsPage:
-    """Returns the records that an address asks for. Raises ClientError."""
-    search = search_in(asked)
+def records(asked: Asked) -> Mapping[str, Any]:
+    about = one_topic(asked)
+    try:
+        return {**about, "found": _records_page(asked), "problem": ""}
+    except ClientError as error:  # The form above it stays, so that it can be corrected.
+        return {**about, "found": None, "problem": text_of(error, asked.site.user)}
+
+
+def _records_page(asked: Asked) -> RecordsPage:
+    client, topic, fields, search = asked.client, asked.topic.name, asked.fields, search_in(asked)
     there = {each.partition: leader for each, leader in leaders(client, [topic], "read").items()}
     leaderless = sorted(number for number, leader in there.items() if leader is None)
-    if "cursor" in asked:
-        cursor = parse_cursor(asked["cursor"])
+    if "cursor" in fields:
+        cursor = parse_cursor(fields["cursor"])
         cursor = cursor._replace(
             spans={number: span for number, span in cursor.spans.items() if there.get(number) is not None}
         )
     else:
-        cursor = _begun(client, topic, [number for number in there if number not in leaderless], asked)
-    total = max(int_of(asked.get("of"), 0), cursor.left)
+        cursor = _begun(client, topic, [number for number, leader in there.items() if leader is not None], fields)
+    total = max(int_of(fields["of"], 0), cursor.left)
     return RecordsPage(read(client, topic, cursor, search, ROWS), total, leaderless)
 
 
-def search_in(asked: Mapping[str, str]) -> Search:
+def search_in(asked: Asked) -> Search:
     """Raises ClientError for a search that makes no sense."""
-    return search_of(asked.get("q", "").strip(), is_field=asked.get("in") == "field")
+    fields = asked.fields
+    search = search_of(fields["q"].strip(), fields["by"], fields["in"])
+    return search if fields["raw"] else search._replace(decoding=decoding_for(asked))
 
 
-def all_of(client: Client, topic: str, asked: Mapping[str, str]) -> Cursor:
+def decoding_for(asked: Asked) -> Decoding | None:
+    return None if asked.site.serde is None else Decoding(asked.site.serde, asked.topic.name)
+
+
+def all_of(asked: Asked) -> Cursor:
     """Returns where a reading begins that an address asks for, also if its page is a later one. Raises ClientError."""
-    return _begun(client, topic, [each.partition for each in leaders(client, [topic], "read")], asked)
+    name = asked.topic.name
+    return _begun(asked.client, name, [each.partition for each in leaders(asked.client, [name], "read")], asked.fields)
 
 
 def _begun(client: Client, topic: str, partitions: list[int], asked: Mapping[str, str]) -> Cursor:
@@ -93,11 +111,24 @@ def moment_ms(text: str, zone: str = "") -> int:
             raise ClientError(f"{text!r} is no time: write it as 2026-01-31 09:30, or 2h for two hours ago") from None
 
 
-class WholeRecord(NamedTuple):
-    record: Record
-    key: Shown
-    value: Shown
-    headers: list[tuple[str, Shown]]
+def one_record(asked: Asked) -> Mapping[str, Any]:
+    where = partition_of(asked)
+    record = record_at(asked.client, where, asked.path["offset"])
+    decoding = decoding_for(asked)
+    record = record if decoding is None else decoding.decoded(record)
+    return {
+        **one_topic(asked),
+        "unread": decoding.why_not(record.value) if decoding else "",
+        "where": where,
+        "record": record,
+        "key": shown(record.key, is_spread=True),
+        "value": shown(record.value, is_spread=True),
+        "headers": [(name, shown(value)) for name, value in record.headers],
+    }
+
+
+def partition_of(asked: Asked) -> TopicPartition:
+    return TopicPartition(asked.topic.name, asked.path["partition"])
 
 
 def record_at(client: Client, partition: TopicPartition, offset: int) -> Record:
@@ -112,12 +143,3 @@ def record_at(client: Client, partition: TopicPartition, offset: int) -> Record:
         if error.code != ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
     raise Unknown(f"{partition} has no record at offset {offset}: it was deleted or compacted, or is still to come")
-
-
-def whole(record: Record) -> WholeRecord:
-    return WholeRecord(
-        record,
-        shown(record.key, is_spread=True),
-        shown(record.value, is_spread=True),
-        [(name, shown(value)) for name, value in record.headers],
-    )

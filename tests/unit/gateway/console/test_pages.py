@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable
+from dataclasses import replace
 
 import pytest
 
@@ -13,11 +14,14 @@ from client.client import Client
 from client.errors import Unreachable
 from commands.diagnosis.finding import Finding, Severity
 from commands.diagnosis.rates import Look, rates
-from commands.diagnosis.snapshot import Broker, Partition, Snapshot, Topic
-from gateway.console.app import Console
+from commands.diagnosis.snapshot import Broker, Partition, Snapshot, Topic, Uncleanable
+from gateway.console.app import app_of
 from gateway.console.doctor import Doctor, Report
-from gateway.console.looks import Looks, Scene
-from gateway.console.site import Site
+from gateway.console.entrance import open_to_all
+from gateway.console.looks import Looks
+from gateway.console.pages import Pages
+from gateway.console.scene import Scene
+from gateway.console.site import Setup, Site
 from gateway.http.clients import Clients
 from protocol.ids import TopicPartition
 from tests.support.asgi import ask
@@ -65,7 +69,8 @@ def topic(name: str, partitions: int = 1, *, isr: tuple[int, ...] = (1,), leader
 
 def page(address: str, scene: Scene | None, *findings: Finding) -> tuple[int, str]:
     clients = Clients(lambda: Client([Address("127.0.0.1", 1)]))
-    app = Console(Site(clients, Seen(scene), Told(*findings), "127.0.0.1:9092")).app()
+    setup = Setup("127.0.0.1:9092")
+    app = open_to_all(app_of(setup, Pages(setup)), Site(clients, Seen(scene), Told(*findings)))
     answer = ask(app, address)
     return answer.status, answer.text
 
@@ -87,6 +92,7 @@ def test_many_topics_have_several_pages() -> None:
     status, text = page("/topics?sort=name&page=50", scene)
     assert (status, names_in(text)[0], len(names_in(text))) == (200, "topic-4900", 100)
     assert "page 50 of 50" in text
+    assert names_in(page("/topics?sort=name&page=0", scene)[1])[0] == "topic-0000"
     assert names_in(page("/topics?sort=name&page=99", scene)[1]) == names_in(text)
 
 
@@ -99,7 +105,7 @@ def test_trouble_is_beside_the_topic() -> None:
 def test_an_empty_cluster_says_what_to_do() -> None:
     assert "There are no topics yet" in page("/topics", scene_of([]))[1]
     assert "There are no groups yet" in page("/groups", scene_of([]))[1]
-    assert "No topic has “x” in its name" in page("/topics?q=x", scene_of([topic("a")]))[1]
+    assert "No topic has “<bdi>x</bdi>” in its name" in page("/topics?q=x", scene_of([topic("a")]))[1]
     assert page("/", scene_of([]))[0] == 200
 
 
@@ -120,7 +126,8 @@ def test_findings_and_their_remedies_stay_text() -> None:
     assert "Nothing is wrong" in page("/findings", scene_of([]))[1]
 
 
-def test_what_is_not_there_is_told_with_what_may_have_been_meant() -> None:
+def test_what_is_not_there_is_told_with_what_may_have_been_meant(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.console.asked.leaders", lambda client, topics: {})
     status, text = page("/topics/orderz/partitions", scene_of([topic("orders")]))
     assert status == 404 and "did you mean orders?" in text
     assert page("/nothing", scene_of([]))[0] == 404
@@ -134,10 +141,25 @@ def test_a_cluster_that_does_not_answer_is_told() -> None:
 
 def test_every_list_says_which_broker_is_silent() -> None:
     scene = scene_of([topic("a")])
-    scene = scene._replace(look=scene.look._replace(silent={1: f"connection refused {ODD}"}))
+    scene = replace(scene, look=scene.look._replace(silent={1: f"connection refused {ODD}"}))
     for address in ("/", "/topics", "/groups", "/topics/a/partitions"):
         text = page(address, scene)[1]
         assert "Broker 1 does not answer" in text and "<img" not in text
+
+
+def test_a_size_that_nobody_shows_is_not_zero() -> None:
+    assert "0 bytes" not in page("/topics", replace(scene_of([topic("a")]), sizes={}))[1]
+
+
+def test_no_link_of_a_failure_leads_to_another_host() -> None:
+    assert 'href="/evil.example/">Try again' in page("//evil.example/", None)[1]
+
+
+def test_doctor_names_no_partition_that_the_visitor_may_not_see() -> None:
+    faults = [Uncleanable(of="broker 1", partition=f"{name}-0", why="it is damaged") for name in ("my-own", "hidden")]
+    snapshot = Snapshot(taken_ms=0, topics=[topic("my-own")], uncleanable=faults)
+    Doctor(lambda: snapshot).report()
+    assert [each.partition for each in snapshot.uncleanable] == ["my-own-0"]
 
 
 def test_looks_end_when_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,7 +13,7 @@ from client.client import Client
 from gateway.console.records import reading
 from gateway.console.records.cursor import Cursor, Span, Way, parse_cursor
 from gateway.console.records.scanning import Part, Scanned
-from gateway.console.records.searching import Everything, Search
+from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row, row_of
 from protocol.records.record import Record
 
@@ -44,7 +44,7 @@ def test_every_record_comes_once(logs: dict[int, dict[int, int]], way: Way, coun
     seen: list[Row] = []
     with mock.patch.object(reading, "scan", scan):
         for _ in range(500):
-            page = reading.read(CLIENT, "orders", cursor, Everything(), count)
+            page = reading.read(CLIENT, "orders", cursor, Search(), count)
             assert len(page.rows) <= count
             seen += page.rows
             cursor = parse_cursor(str(page.cursor))
@@ -60,7 +60,7 @@ def test_the_newest_of_all_partitions_come_first() -> None:
     logs = {0: {offset: 10 * offset for offset in range(10)}, 1: {offset: 10 * offset + 5 for offset in range(5)}}
     found = {number: Scanned(rows_of(log, number)[-3:], is_whole=False) for number, log in logs.items()}
     with mock.patch.object(reading, "scan", lambda *_, **__: found):
-        page = reading.read(CLIENT, "orders", Cursor(Way.BACKWARDS, {0: Span(10, 0), 1: Span(5, 0)}), Everything(), 3)
+        page = reading.read(CLIENT, "orders", Cursor(Way.BACKWARDS, {0: Span(10, 0), 1: Span(5, 0)}), Search(), 3)
     assert [(row.partition, row.offset) for row in page.rows] == [(0, 9), (0, 8), (0, 7)]
     assert page.cursor.spans == {0: Span(7, 0), 1: Span(5, 0)}
 

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from client.errors import ClientError
+from gateway.console.records.matchers import Expression
 from gateway.console.records.searching import search_of
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
@@ -13,16 +18,12 @@ from protocol.records.record import Record
 ORDER = b'{"customer": {"city": "Berlin"}, "total": 12.5, "items": [{"count": 3}], "paid": true, "note": null}'
 
 
-def finds(text: str, record: Record, *, is_field: bool = False) -> bool:
-    """Whether a search finds a record, and does so in a batch, too."""
-    search = search_of(text, is_field=is_field)
+def finds(text: str, record: Record, by: str = "", part: str = "") -> bool:
     (batch,) = iter_batches(build_batch([record]))
-    fits = search.fits(record)
-    assert search.may_be_in(batch.payload()) or not fits
-    return fits
+    return bool(list(search_of(text, by, part).among(batch, 0, 1)))
 
 
-@pytest.mark.parametrize("text", ["berlin", "BERLIN", "alice", "trace", "Abc", "", "ü"])
+@pytest.mark.parametrize("text", ["berlin", "BERLIN", "alice", "trace", "Abc", "", "ü", "Ü"])
 def test_a_text_is_found_anywhere(text: str) -> None:
     assert finds(text, Record(0, 0, b"Alice", ORDER + "ü".encode(), [("trace", b"abc"), ("none", None)]))
 
@@ -36,31 +37,88 @@ def test_a_text_that_is_not_there_is_not_found() -> None:
     "condition",
     [
         *("customer.city=Berlin", "customer.city != Vienna", "total>12", "total < 13", "total=12.5", "items.0.count=3"),
-        *("paid=true", "note=null", 'customer={"city":"Berlin"}'),
+        *(
+            "total>=12.5",
+            "total<=12.5",
+            '$.customer.city=="Berlin"',
+            "paid=true",
+            "note=null",
+            'customer={"city":"Berlin"}',
+        ),
     ],
 )
 def test_a_field_fits(condition: str) -> None:
-    assert finds(condition, Record(0, 0, None, ORDER), is_field=True)
+    assert finds(condition, Record(0, 0, None, ORDER), "field")
 
 
 @pytest.mark.parametrize(
     "condition", ["customer.city=berlin", "total>12.5", "city=Berlin", "items.1.count=3", "paid>0", "missing!=1"]
 )
 def test_a_field_does_not_fit(condition: str) -> None:
-    assert not finds(condition, Record(0, 0, None, ORDER), is_field=True)
+    assert not finds(condition, Record(0, 0, None, ORDER), "field")
 
 
 @pytest.mark.parametrize("value", [None, b"", b"text", b"\xff\x00", b"[" * 100_000])
 def test_what_is_no_json_has_no_fields(value: bytes | None) -> None:
-    assert not finds("total>1", Record(0, 0, None, value), is_field=True)
+    assert not finds("total>1", Record(0, 0, None, value), "field")
 
 
-@pytest.mark.parametrize("condition", ["total", "=1", "total>many"])
+@pytest.mark.parametrize("condition", ["total", "=1", "total>many", "total>nan"])
 def test_a_condition_that_is_none_is_explained(condition: str) -> None:
     with pytest.raises(ClientError):
-        search_of(condition, is_field=True)
+        search_of(condition, "field")
 
 
 def test_a_search_has_a_limit() -> None:
     with pytest.raises(ClientError):
         search_of("x" * 2000)
+
+
+@pytest.mark.parametrize("by", ["", "regex", "field"])
+@pytest.mark.parametrize("part", ["key", "value", "headers"])
+def test_a_search_keeps_to_its_part(by: str, part: str) -> None:
+    record = Record(0, 0, b'{"is":"key"}', b'{"is":"value"}', [("h\udcff", b'{"is":"headers"}')])
+    for word in ("key", "value", "headers"):
+        text = f"is={word}" if by == "field" else word
+        assert finds(text, record, by) and finds(text, record, by, part) is (word == part)
+
+
+def test_long_ids_are_compared_exactly() -> None:
+    record = Record(0, 0, None, b'{"id": 9007199254740993}')
+    assert finds("id=9007199254740993", record, "field") and not finds("id=9007199254740992", record, "field")
+
+
+@pytest.mark.parametrize("pattern", [r"^order-\d+$", r"\Aorder\b", r"(?i)ORDER-[^a]\z", r"[$^]|7$", r"^\Qorder\E"])
+def test_an_expression_is_anchored_at_the_value_and_not_at_the_batch(pattern: str) -> None:
+    assert finds(pattern, Record(0, 0, b"key", b"order-7", [("a", b"b")]), "regex")
+    assert not finds(pattern, Record(0, 0, None, b"an order-7 of"), "regex")
+
+
+@given(
+    st.lists(st.sampled_from([*"ab^$[]|()*\\", r"\b", r"\B", r"\Q", r"\E", "[:^alpha:]", r"\p{^L}"]), max_size=7),
+    st.text("ab^$[] ", max_size=4),
+)
+def test_no_batch_with_a_match_is_ruled_out(pieces: list[str], value: str) -> None:
+    try:
+        expression = Expression("".join(pieces))
+    except ClientError:
+        return
+    assert expression.may_be_in(b"a" + value.encode() + b"\xff") or not expression.matches(value.encode())
+
+
+@pytest.mark.parametrize("pattern", ["(a+)+b", "(a|aa)*b", "(.*a){20}b"])
+def test_a_pattern_that_would_backtrack_for_ever_ends(pattern: str) -> None:
+    assert not finds(pattern, Record(0, 0, None, b"a" * 1_000_000), "regex")
+
+
+@pytest.mark.parametrize("pattern", ["(", "(?=a)", r"(a)\1", "(.?){1000}", r"\pL{1000}"])
+def test_an_expression_that_cannot_be_used_is_refused_with_the_cause(pattern: str) -> None:
+    with pytest.raises(ClientError, match="expression"):
+        search_of(pattern, "regex")
+
+
+def test_without_re2_only_expressions_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "re2", None)
+    assert finds("ü", Record(0, 0, None, "ü".encode()))
+    with pytest.raises(ClientError, match=r"install.* google-re2"):
+        search_of("a", "regex")

@@ -1,0 +1,73 @@
+"""ACLs: new ones in the words of `barnabas acl`, and those that are removed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from client.acls import create_acls, delete_acls, describe_acls
+from client.errors import ClientError
+from commands.clusters.acl.words import KINDS, OPERATION_WORDS, ROLES, WordsError, entries, parse
+from commands.clusters.choices import Unknown
+from commands.idle_acls import check_acls
+from gateway.console.asked import Asked
+from gateway.console.changes.change import until
+from gateway.console.views.access import Right, rights_in
+from protocol.acls import WILDCARD, Permission, ResourceType
+from protocol.operations import OPERATIONS
+
+LIST: Final = "/access/rights"
+
+
+def choices(asked: Asked) -> Mapping[str, Any]:
+    """Returns the kinds of resources, and each operation with the kinds that have it."""
+
+    def has(kind: ResourceType, word: str) -> bool:
+        return kind in ROLES[word] if word in ROLES else word == "all" or OPERATION_WORDS[word] in OPERATIONS[kind]
+
+    operations = {
+        word: [name for name, kind in KINDS.items() if has(kind, word)] for word in (*ROLES, *OPERATION_WORDS)
+    }
+    return {"kinds": list(KINDS), "operations": {word: kinds for word, kinds in operations.items() if kinds}}
+
+
+def create(asked: Asked) -> str:
+    fields = asked.fields
+    principal, name = fields["principal"].strip(), fields["name"].strip()
+    operations = [word for word in (*ROLES, *OPERATION_WORDS) if fields[f"may-{word}"]]
+    if not principal or not operations or not (name or fields["kind"] == "cluster"):
+        raise ClientError("A right needs a user, an operation, and the name of its resource")
+    resource = [fields["kind"]] if fields["kind"] == "cluster" else [fields["kind"], name]
+    permission = Permission.DENY if fields["permission"] == "deny" else Permission.ALLOW
+    try:
+        wanted = parse([principal if ":" in principal else f"User:{principal}", ",".join(operations), *resource])
+        acls = entries(wanted, permission, fields["host"].strip() or WILDCARD)
+    except WordsError as error:
+        raise ClientError(str(error)) from None
+    check_acls(asked.client, acls)
+    ((pattern, new),) = acls.items()
+    create_acls(asked.client, pattern, new)
+    until(lambda: {*new} <= {*describe_acls(asked.client, pattern).get(pattern, ())})
+    return LIST
+
+
+def one_right(asked: Asked) -> Mapping[str, Any]:
+    return {"right": _named(asked)}
+
+
+def delete(asked: Asked) -> str:
+    """Removes the operations that are ticked, and no others."""
+    right = _named(asked)
+    gone = [each for each in right.entries if asked.fields[f"may-{each.operation.value}"]]
+    if not gone:
+        raise ClientError("Tick the operations to remove")
+    delete_acls(asked.client, right.pattern, gone)
+    until(lambda: {*gone}.isdisjoint(describe_acls(asked.client, right.pattern).get(right.pattern, ())))
+    return LIST
+
+
+def _named(asked: Asked) -> Right:
+    for right in rights_in(asked.client):
+        if all(asked.fields[key] == text for key, text in right.fields.items()):
+            return right
+    raise Unknown("There is no such right any more")

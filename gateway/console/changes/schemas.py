@@ -1,0 +1,107 @@
+"""Schemas that are checked and then registered, levels of compatibility, and versions that are deleted."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from client.errors import ClientError
+from client.schemas.errors import RegistryRefused
+from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference, Registry
+from gateway.console.asked import Asked, Fields
+from gateway.console.pages import address
+from gateway.console.views.lists import int_of
+from gateway.console.views.schemas import changed_lines, level_of, spread
+from schemas.levels import Level
+
+TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
+
+
+def draft(asked: Asked) -> Mapping[str, Any]:
+    """Returns the form, with the subject's latest schema at first, and with the verdict after the button `check`."""
+    registry, fields = asked.serde.registry, asked.fields
+    found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
+    if "check" in fields:
+        try:
+            return found | _checked(registry, _subject(fields), _definition(fields))
+        except ClientError as error:
+            return found | {"faults": [str(error)]}
+    if fields["subject"] and "schema" not in fields:
+        latest = registry.version(fields["subject"])
+        references = "\n".join(f"{each.name}={each.subject}:{each.version}" for each in latest.references or ())
+        filled = {"schema": spread(latest), "type": latest.schema_type, "references": references}
+        return found | {"draft": Fields(fields | filled)}
+    return found
+
+
+def _checked(registry: Registry, subject: str, definition: Definition) -> dict[str, Any]:
+    try:
+        latest = registry.version(subject)
+    except RegistryRefused as error:
+        if error.status != 404:
+            raise
+        registry.parsed(definition)
+        return {"verdict": "The schema is valid, and will be the first version of a new subject."}
+    if known := registry.look_up(subject, definition):
+        return {"faults": [f"The subject has this schema already, as version {known.version}."]}
+    verdict = registry.check(subject, definition)
+    if not verdict.is_compatible:
+        return {"faults": verdict.messages or ["The schema is not compatible with the subject's earlier versions."]}
+    return {"verdict": "The schema is compatible with the subject.", "lines": list(changed_lines(latest, definition))}
+
+
+def register(asked: Asked) -> str:
+    subject = _subject(asked.fields)
+    asked.serde.registry.register(subject, _definition(asked.fields))
+    return address("/schema", {"subject": subject})
+
+
+def _subject(fields: Fields) -> str:
+    if not fields["subject"].strip():
+        raise ClientError("A schema needs a subject, such as orders-value for the values of the topic orders")
+    return fields["subject"].strip()
+
+
+def _definition(fields: Fields) -> Definition:
+    references = tuple(_reference(line.strip()) for line in fields["references"].splitlines() if line.strip())
+    return Definition(fields["schema"].replace("\r\n", "\n"), fields["type"] or AVRO, references or None)
+
+
+def _reference(line: str) -> Reference:
+    name, _, place = line.partition("=")
+    subject, _, version = place.rpartition(":")
+    if not name or not subject or not int_of(version.strip(), 0):
+        raise ClientError(f"{line!r} is no reference: write NAME=SUBJECT:VERSION, each on its own line")
+    return Reference(name.strip(), subject.strip(), int(version))
+
+
+def level(asked: Asked) -> Mapping[str, Any]:
+    """Without a subject it is the level of the whole registry."""
+    registry = asked.serde.registry
+    return {"own": registry.level(asked.fields["subject"] or None), "usual": level_of(registry, None), "levels": Level}
+
+
+def set_level(asked: Asked) -> str:
+    registry, subject = asked.serde.registry, asked.fields["subject"] or None
+    if asked.fields["level"]:
+        registry.set_level(asked.fields["level"], subject)
+    elif subject is not None and registry.level(subject) is not None:
+        registry.unset_level(subject)
+    return "/schemas" if subject is None else address("/schema", {"subject": subject})
+
+
+def doomed(asked: Asked) -> Mapping[str, Any]:
+    return {"versions": asked.serde.registry.versions(asked.fields["subject"] or _subject(asked.fields))}
+
+
+def delete(asked: Asked) -> str:
+    """Deletes a version, or without one the subject. A permanent deletion has to follow a soft one."""
+    registry, fields = asked.serde.registry, asked.fields
+    subject, version = fields["subject"] or _subject(fields), fields["version"]
+    has_others = bool(version) and len(registry.versions(subject)) > 1
+    for permanent in (False, True) if fields["permanent"] else (False,):
+        if version:
+            registry.delete_version(subject, int_of(version, 0), permanent=permanent)
+        else:
+            registry.delete_subject(subject, permanent=permanent)
+    return address("/schema", {"subject": subject}) if has_others else "/schemas"

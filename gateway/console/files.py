@@ -1,0 +1,64 @@
+"""Downloads. None of them is shown in the browser, where a record could be a page."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Generator
+
+from starlette.concurrency import run_in_threadpool
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import Response, StreamingResponse
+
+from gateway.console.asked import Asked
+from gateway.console.records import download
+from gateway.console.views.records import all_of, partition_of, record_at, search_in
+
+
+def all_records(request: Request) -> Response:
+    """Returns all records that the page of this address would come to."""
+    is_csv = request.query_params.get("as") == "csv"
+
+    def pieces() -> Generator[bytes, None, None]:
+        with Asked(request) as asked:
+            name, search = asked.topic.name, search_in(asked)
+            write = download.as_csv if is_csv else download.as_json
+            yield from download.lines(asked.client, name, all_of(asked), search, write)
+
+    rest = pieces()
+    first = next(rest, b"")  # A refusal comes now, while it can still be a page.
+    return StreamingResponse(
+        _streamed(download.HEADING + first if is_csv else first, rest),
+        media_type="text/csv" if is_csv else "application/jsonl",
+        headers=_saved_as(f"{request.path_params['topic']}.{'csv' if is_csv else 'jsonl'}"),
+    )
+
+
+async def _streamed(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIterator[bytes]:
+    """Stops reading as soon as the visitor has gone, even while a search finds nothing."""
+    piece: bytes | None = first
+    try:
+        while piece is not None:
+            if piece:
+                yield piece
+            piece = await run_in_threadpool(next, rest, None)
+    finally:
+        rest.close()
+
+
+def part_of_record(request: Request) -> Response:
+    """Returns the bytes of a key or a value as they are."""
+    part, offset = request.path_params["part"], request.path_params["offset"]
+    if part not in ("key", "value"):
+        raise HTTPException(404)
+    with Asked(request) as asked:
+        where = partition_of(asked)
+        found = record_at(asked.client, where, offset)
+    data = found.key if part == "key" else found.value
+    return Response(
+        data or b"", media_type="application/octet-stream", headers=_saved_as(f"{where}-{offset}-{part}.bin")
+    )
+
+
+def _saved_as(name: str) -> dict[str, str]:
+    """The name is made of that of a topic, which has no character that a header would have to escape."""
+    return {"content-disposition": f'attachment; filename="{name}"'}

@@ -1,0 +1,42 @@
+"""From errors to the status and the words of a page. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Final
+
+from client.errors import ClientError, Refused, Unreachable, with_remedy
+from client.schemas.errors import RegistryDown, RegistryRefused
+from commands.clusters.choices import Unknown
+from protocol.errors import ErrorCode
+
+_MISSING: Final = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.GROUP_ID_NOT_FOUND,
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
+)
+_FORBIDDEN: Final = (
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.GROUP_AUTHORIZATION_FAILED,
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+)
+
+
+def status_of(error: ClientError) -> int:
+    if isinstance(error, Unknown):
+        return 404
+    if isinstance(error, Refused):
+        return 404 if error.code in _MISSING else 403 if error.code in _FORBIDDEN else 502
+    if isinstance(error, RegistryRefused):
+        return {401: 403, 403: 403, 404: 404}.get(error.status, 502)
+    return 502 if isinstance(error, Unreachable | RegistryDown) else 400
+
+
+def text_of(error: ClientError, user: str) -> str:
+    """`user` is empty where the console has its own login."""
+    if not user or not isinstance(error, Refused) or error.code not in _FORBIDDEN:
+        return with_remedy(error)
+    if error.right is None:
+        return str(error)
+    return f"{error}; an administrator can give it: `barnabas acl allow {shlex.quote(f'User:{user}')} {error.right}`"

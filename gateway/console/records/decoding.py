@@ -1,0 +1,67 @@
+"""Turns keys and values that name a schema into JSON. Only they make the console ask the registry."""
+
+from __future__ import annotations
+
+from operator import itemgetter
+from typing import Final
+
+import msgspec
+
+from client.errors import ClientError
+from client.schemas.serde import Serde
+from client.schemas.wire import MAGIC, schema_id_in
+from protocol.records.batch import RecordBatch
+from protocol.records.record import Record
+from protocol.records.walk import decode_records
+
+_KEY: Final = itemgetter(2)
+_VALUE: Final = itemgetter(3)
+
+
+class Json(bytes):
+    """The JSON of a key or a value. It takes the place of the stored bytes in a record."""
+
+    schema_id: int
+    schema_type: str
+    stored: bytes
+
+
+class Decoding:
+    def __init__(self, serde: Serde, topic: str) -> None:
+        self._serde = serde
+        self._topic = topic
+
+    def decoded(self, record: Record) -> Record:
+        """Changes the record, and returns it. Data stays as it is if its schema cannot be had or does not fit."""
+        if record.key and not record.key[0]:
+            record.key = self._json(record.key, "key")
+        if record.value and not record.value[0]:
+            record.value = self._json(record.value, "value")
+        return record
+
+    def why_not(self, data: bytes | None) -> str:
+        """Returns why data that names a schema was not decoded."""
+        if data is None or (schema_id := schema_id_in(data)) is None:
+            return ""
+        try:
+            self._serde.read(data)
+        except ClientError as error:
+            return f"The value begins like one with schema {schema_id}. {error}"
+        return ""
+
+    def _json(self, data: bytes, part: str) -> bytes:
+        found = self._serde.decode(data, (self._topic, part))
+        if found is None:
+            return data
+        try:
+            json = Json(msgspec.json.encode(found.value))
+        except (UnicodeEncodeError, RecursionError):
+            return data
+        json.schema_id, json.schema_type, json.stored = found.schema_id, found.schema_type, data
+        return json
+
+
+def may_have_schemas(payload: bytes, batch: RecordBatch) -> bool:
+    """Tells whether a key or a value among the encoded records of a batch begins with the magic byte."""
+    records = decode_records(payload, batch.records_count)
+    return any(min(filter(None, map(part, records)), default=b"").startswith(MAGIC) for part in (_VALUE, _KEY))

@@ -1,0 +1,79 @@
+"""From a record to the fields of a form, and back. A record that is sent again unchanged keeps its bytes. Pure."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from client.errors import ClientError
+from commands.records.json_lines import json_data, parse_json_line
+from protocol.records.record import Header
+
+TEXT: Final = "text"
+BASE64: Final = "base64"
+NULL: Final = "null"
+
+
+def as_field(data: bytes | None) -> tuple[str, str]:
+    """Returns the form in which a key or a value survives a browser, and its text in that form."""
+    if data is None:
+        return NULL, ""
+    text = _plain(data)
+    return (TEXT, text) if text else (BASE64, base64.b64encode(data).decode())
+
+
+def from_field(form: str, text: str, part: str) -> bytes | None:
+    """Raises ClientError."""
+    if form == NULL:
+        if text.strip():
+            raise ClientError(f"The {part} is to be null, but its field has a text: empty it, or choose another form")
+        return None
+    if form == BASE64:
+        try:
+            return base64.b64decode("".join(text.split()), validate=True)
+        except ValueError:
+            raise ClientError(f"The {part} is not Base64") from None
+    return text.replace("\r\n", "\n").encode()  # Forms have the line ends of Windows.
+
+
+def header_lines(headers: Iterable[Header]) -> str:
+    """Returns NAME=VALUE for each header, or else the JSON that `barnabas consume` prints for it."""
+    lines = []
+    for name, value in headers:
+        key = name.encode(errors="replace")
+        line = None if value is None or "=" in name else _plain(key + b"=" + value)
+        if not line or "\n" in line or line.lstrip().startswith("{"):
+            line = (b'{"key": %s, "value": %s}' % (msgspec.json.encode(key.decode()), json_data(value))).decode()
+        lines.append(line)
+    return "\n".join(lines)
+
+
+def headers_in(text: str) -> list[Header]:
+    """Raises ClientError."""
+    return [_header(line) for line in text.replace("\r\n", "\n").split("\n") if line.strip()]
+
+
+def _header(line: str) -> Header:
+    name, equals, value = line.partition("=")
+    try:
+        if line.lstrip().startswith("{"):
+            (header,) = parse_json_line(b'{"value": null, "headers": [%s]}' % line.encode()).headers
+            return header
+    except (ClientError, ValueError):
+        equals = ""
+    if not equals:
+        raise ClientError(
+            f'{line!r} is no header: write NAME=VALUE, or {{"key": "NAME", "value": {{"base64": "AA=="}}}}'
+        )
+    return name, value.encode()
+
+
+def _plain(data: bytes) -> str | None:
+    """Returns the text, if a browser sends it back as it is."""
+    try:
+        return None if b"\0" in data or b"\r" in data else data.decode()
+    except UnicodeDecodeError:
+        return None

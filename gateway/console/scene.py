@@ -1,0 +1,82 @@
+"""The cluster at a moment, as one visitor may see it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from commands.diagnosis.rates import Look, Rates
+from commands.diagnosis.snapshot import Snapshot, Topic
+from gateway.console.history import Point
+from protocol.ids import TopicPartition
+
+
+class TopicRow(NamedTuple):
+    name: str
+    partitions: int
+    replicas: int
+    records: int | None
+    size: int | None
+    """Records and size are None where no broker shows them to this visitor."""
+    records_per_s: float
+    trouble: str
+    """The fault of its partitions in a few words, if they have one."""
+
+
+@dataclass(frozen=True)
+class Scene:
+    snapshot: Snapshot
+    look: Look
+    rates: Rates
+    starts: Mapping[TopicPartition, int]
+    sizes: Mapping[TopicPartition, int]
+    """The bytes of each partition, as its leader has them."""
+    points: tuple[Point, ...] = ()
+
+    @cached_property
+    def topics(self) -> Mapping[str, Topic]:
+        return {topic.name: topic for topic in self.snapshot.topics}
+
+    @cached_property
+    def rows(self) -> list[TopicRow]:
+        return [self.row_of(topic) for topic in self.snapshot.topics]
+
+    @cached_property
+    def size(self) -> int | None:
+        return _sum(self.sizes.values())
+
+    def row_of(self, topic: Topic) -> TopicRow:
+        partitions = [TopicPartition(topic.name, each.number) for each in topic.partitions]
+        return TopicRow(
+            topic.name,
+            len(partitions),
+            max((len(each.replicas) for each in topic.partitions), default=0),
+            _sum(map(self.records_in, partitions)),
+            _sum(map(self.sizes.get, partitions)),
+            self._speeds.get(topic.name, 0.0),
+            _trouble(topic),
+        )
+
+    def records_in(self, partition: TopicPartition) -> int | None:
+        """Returns how many offsets a partition holds; None where its leader does not answer."""
+        end, start = self.look.ends.get(partition), self.starts.get(partition)
+        return None if end is None or start is None else max(0, end - start)
+
+    @cached_property
+    def _speeds(self) -> Mapping[str, float]:
+        return {each.topic: each.records_per_s for each in self.rates.topics}
+
+
+def _sum(values: Iterable[int | None]) -> int | None:
+    known = [each for each in values if each is not None]
+    return sum(known) if known else None
+
+
+def _trouble(topic: Topic) -> str:
+    leaderless = sum(each.leader is None for each in topic.partitions)
+    if leaderless:
+        return f"{leaderless} without a leader"
+    behind = sum(len(each.isr) < len(each.replicas) for each in topic.partitions)
+    return f"{behind} not in sync" if behind else ""

@@ -1,0 +1,97 @@
+// The list of records: rows that open, further pages, searches that go on by themselves, and live records.
+"use strict";
+
+const LIVE_ROWS_MAX = 500;
+const SEARCH_ROWS = 200; // A search pauses when it has found so many more.
+const FOLLOW_MS = 700;
+
+let following = null;
+
+async function more(link) {
+  const { way } = link.dataset;
+  const body = $("#records tbody");
+  const until = body.rows.length + SEARCH_ROWS;
+  following?.abort();
+  const { signal } = (following = new AbortController());
+  try {
+    while (link) {
+      if (way) showStop(true);
+      if (way === "live") await pause(FOLLOW_MS);
+      signal.throwIfAborted();
+      // New rows would push away the record that the visitor reads.
+      if (way === "live" && (document.hidden || $(".opened", body))) continue;
+      const page = await pageAt(link.href, signal);
+      if (!$("#more", page)) throw new Error(problemIn(page));
+      addRows(body, $$("#records tbody tr", page), way === "live");
+      link = renewMore($("#more", page));
+      if (!way || (way === "search" && body.rows.length >= until)) break;
+    }
+  } catch (error) {
+    if (signal.aborted) return;
+    $("#more .problem")?.remove();
+    $("#more").prepend(problem(error instanceof TypeError ? NO_ANSWER : error.message));
+  }
+  showStop(false);
+}
+
+function addRows(body, rows, isLive) {
+  if (isLive) body.prepend(...rows.reverse());
+  else body.append(...rows);
+  while (isLive && body.rows.length > LIVE_ROWS_MAX) body.lastElementChild.remove();
+  fitTimes();
+}
+
+const fitTimes = () => $("#records").classList.toggle("today", !$("#records .when time:not(.today)"));
+
+// Returns the link to the next page. The button Stop stays the same element, so that no click on it is lost.
+function renewMore(newer) {
+  const stop = $("#stop");
+  const hadFocus = document.activeElement === $("#more [data-way]");
+  const link = $("[data-way]", newer);
+  for (const each of [...$("#more").children]) if (each !== stop) each.remove();
+  $("#more").append(...newer.children);
+  if (hadFocus) link?.focus({ preventScroll: true });
+  return link;
+}
+
+function showStop(isRunning) {
+  const link = $("#more [data-way]");
+  const hadFocus = document.activeElement === (isRunning ? link : $("#stop"));
+  if (link) link.hidden = isRunning;
+  if (!isRunning) $("#stop")?.remove();
+  else if (!$("#stop")) {
+    $("#more").prepend(Object.assign(document.createElement("button"), { id: "stop", textContent: "Stop" }));
+  }
+  if (hadFocus) (isRunning ? $("#stop") : link)?.focus({ preventScroll: true });
+}
+
+async function toggle(row) {
+  if (row.nextElementSibling?.matches(".opened")) return row.nextElementSibling.remove();
+  const opened = Object.assign(document.createElement("tr"), { className: "opened" });
+  const cell = Object.assign(opened.insertCell(), { colSpan: row.cells.length, textContent: "…" });
+  row.after(opened);
+  const page = await pageAt($("a", row).href).catch(() => null);
+  cell.replaceChildren((page && $("#record", page)) ?? problem(page ? problemIn(page) : NO_ANSWER));
+  $("#record", cell)?.removeAttribute("id"); // Several may be open.
+}
+
+document.addEventListener("click", (event) => {
+  const { target } = event;
+  if (event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
+  const row = target.closest("#records > tbody > tr:not(.opened)");
+  if (target.matches("#stop")) {
+    following.abort();
+    showStop(false);
+  } else if (target.matches("#more [data-way]")) {
+    event.preventDefault();
+    more(target);
+  } else if (row && getSelection().isCollapsed) {
+    event.preventDefault();
+    toggle(row);
+  }
+});
+
+if ($("#records")) {
+  fitTimes();
+  if ($("#more [data-way]")?.dataset.way) more($("#more [data-way]"));
+}

@@ -1,0 +1,119 @@
+"""Users, their rights and their quotas."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple, TypeVar
+
+from client.acls import EVERYTHING, Entry, Pattern, describe_acls
+from client.client import Client
+from client.errors import Refused
+from client.quotas import describe_quotas
+from client.users import describe_passwords
+from commands.clusters.acl.words import kind_word, name_word, operation_word
+from commands.clusters.quota import whose
+from commands.terminal.quantities import size_text
+from gateway.console.asked import Asked
+from gateway.console.problems import text_of
+from gateway.console.views.lists import listed
+from protocol.errors import ErrorCode
+
+T = TypeVar("T")
+
+NO_AUTHORIZER: Final = (
+    "This cluster checks no rights, so everybody may do everything. `authorizer.class.name` turns ACLs on."
+)
+ENTITY_TYPES: Final[tuple[str, ...]] = ("user", "client-id", "ip")
+
+
+class Right(NamedTuple):
+    """The ACLs that differ in their operation alone."""
+
+    principal: str
+    pattern: Pattern
+    host: str
+    permission: str
+    entries: list[Entry]
+
+    @property
+    def kind(self) -> str:
+        return kind_word(self.pattern)
+
+    @property
+    def name(self) -> str:
+        return name_word(self.pattern)
+
+    @property
+    def operations(self) -> list[str]:
+        return sorted(operation_word(each.operation) for each in self.entries)
+
+    @property
+    def fields(self) -> dict[str, str]:
+        """Names it in an address."""
+        return {
+            "principal": self.principal,
+            "kind": self.kind,
+            "name": self.pattern.name or "",
+            "pattern": self.pattern.pattern.name.lower(),
+            "host": self.host,
+            "permission": self.permission,
+        }
+
+
+class Quota(NamedTuple):
+    entity: Mapping[str, str | None]
+    key: str
+    value: float
+
+    @property
+    def owner(self) -> str:
+        return whose(self.entity)
+
+    @property
+    def reading(self) -> str:
+        if self.key.endswith("byte_rate"):
+            return f"{size_text(round(self.value))}/s"
+        return f"{self.value:g} %" if self.key.endswith("percentage") else f"{self.value:g}/s"
+
+    @property
+    def fields(self) -> dict[str, str]:
+        """Names it in an address. A name may be anything, so a default has a field of its own."""
+        names = {kind if name is not None else f"default-{kind}": name or "1" for kind, name in self.entity.items()}
+        return {**names, "key": self.key}
+
+
+def users(asked: Asked) -> Mapping[str, Any]:
+    return _tab(asked, lambda client: describe_passwords(client).items(), lambda row: row[0])
+
+
+def rights(asked: Asked) -> Mapping[str, Any]:
+    return _tab(asked, rights_in, lambda row: f"{row.principal} {row.kind} {row.name}")
+
+
+def quotas(asked: Asked) -> Mapping[str, Any]:
+    return _tab(asked, quotas_in, lambda row: f"{row.owner} {row.key}")
+
+
+def _tab(asked: Asked, ask: Callable[[Client], Iterable[T]], name: Callable[[T], str]) -> Mapping[str, Any]:
+    """A refusal leaves the tabs in view, because each of them takes another right."""
+    try:
+        return {"found": listed(ask(asked.client), {"name": name}, "name", asked.fields)}
+    except Refused as error:
+        is_open = error.code == ErrorCode.SECURITY_DISABLED
+        return {"found": None, "why": NO_AUTHORIZER if is_open else text_of(error, asked.site.user)}
+
+
+def rights_in(client: Client) -> list[Right]:
+    found: dict[object, Right] = {}
+    for pattern, entries in describe_acls(client, EVERYTHING).items():
+        for each in entries:
+            key = (each.principal, pattern, each.host, each.permission.name.lower())
+            found.setdefault(key, Right(*key, [])).entries.append(each)
+    return list(found.values())
+
+
+def quotas_in(client: Client) -> Iterator[Quota]:
+    for entity, values in describe_quotas(client, {}, is_strict=False):
+        ordered = {kind: entity[kind] for kind in ENTITY_TYPES if kind in entity}
+        for key, value in values.items():
+            yield Quota(ordered, key, value)

@@ -1,0 +1,105 @@
+"""The Schema Registry: subjects, their versions, and the difference between two of them."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from client.errors import ClientError
+from client.escaping import escape_lines
+from client.schemas.errors import RegistryRefused
+from client.schemas.registry import LATEST, Definition, Registry, Version
+from commands.clusters.choices import Unknown
+from gateway.console.asked import Asked
+from gateway.console.views.lists import int_of, listed
+
+AT_ONCE: Final = 4
+"""So many subjects of a page are asked for at a time."""
+LINES_MAX: Final = 5000
+"""The time to compare two texts can grow with the square of their lines."""
+CONTEXT: Final = 8
+
+
+def all_subjects(asked: Asked) -> Mapping[str, Any]:
+    registry = asked.serde.registry
+    found = listed(registry.subjects(), {"name": str}, "name", asked.fields)
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        latest = dict(zip(found.rows, pool.map(partial(_latest, registry), found.rows), strict=True))
+    return {"found": found, "latest": latest, "level": level_of(registry, None)}
+
+
+def _latest(registry: Registry, subject: str) -> Version | None:
+    try:
+        return registry.version(subject)
+    except RegistryRefused:
+        return None  # It has just been deleted, or the visitor may not read it.
+
+
+def level_of(registry: Registry, subject: str | None) -> str | None:
+    try:
+        return registry.level(subject)
+    except RegistryRefused:
+        return None  # The visitor may see schemas, and not their settings.
+
+
+def one_version(asked: Asked) -> Mapping[str, Any]:
+    """Returns a version of a subject, or the first one that has the schema with an `id`."""
+    registry, fields = asked.serde.registry, asked.fields
+    subject, number = fields["subject"], int_of(fields["version"], 0)
+    if not subject:
+        places = registry.places(int_of(fields["id"], 0))
+        if not places:
+            raise Unknown(f"No subject has the schema {fields['id']} any more")
+        subject, number = places[0]
+    version = registry.version(subject, number or LATEST)
+    topic = subject.removesuffix("-value") if subject.endswith("-value") else subject.removesuffix("-key")
+    return {
+        **_of_subject(registry, subject),
+        "version": version,
+        "text": escape_lines(spread(version)),
+        "topic": topic if topic in asked.scene.topics else "",
+    }
+
+
+def difference(asked: Asked) -> Mapping[str, Any]:
+    registry, fields = asked.serde.registry, asked.fields
+    about = _of_subject(registry, fields["subject"])
+    new = registry.version(fields["subject"], int_of(fields["to"], 0) or LATEST)
+    before = max((each for each in about["versions"] if each < new.version), default=new.version)
+    old = registry.version(fields["subject"], int_of(fields["from"], 0) or before)
+    return {**about, "old": old, "new": new, "lines": list(changed_lines(old, new))}
+
+
+def _of_subject(registry: Registry, subject: str) -> dict[str, Any]:
+    if not subject:
+        raise Unknown("The address names no subject")
+    versions, own = registry.versions(subject), level_of(registry, subject)
+    return {"subject": subject, "versions": versions, "level": own or level_of(registry, None), "is_own": bool(own)}
+
+
+def spread(definition: Definition) -> str:
+    """Returns a schema with a line for each of its parts."""
+    try:
+        return msgspec.json.format(definition.schema, indent=2)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return definition.schema  # Protobuf has its lines.
+
+
+def changed_lines(old: Definition, new: Definition) -> Iterator[tuple[str, str]]:
+    """Yields lines with their signs: + and - for changed ones, a blank for those around, and @ for a gap."""
+    before, after = (
+        [
+            *spread(each).splitlines(),
+            *(f"reference {to.name}: {to.subject} {to.version}" for to in each.references or ()),
+        ]
+        for each in (old, new)
+    )
+    if max(len(before), len(after)) > LINES_MAX:
+        raise ClientError(f"Schemas with more than {LINES_MAX:,} lines are not compared here")
+    for line in list(difflib.unified_diff(before, after, n=CONTEXT))[3:]:
+        yield ("@", "…") if line.startswith("@") else (line[0], escape_lines(line[1:]))

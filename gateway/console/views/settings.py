@@ -1,0 +1,71 @@
+"""Settings of a topic or a broker, beside their defaults."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from client.client import Client
+from client.configs import DEFAULT, TOPIC, Entry, Resource, describe_configs
+from commands.clusters.settings import HIDDEN, SOURCES
+from commands.terminal.quantities import LONG_MAX, duration_text, size_text
+from config.keys import TOPIC_KEYS
+
+OF_TOPIC: Final = 1
+"""The source of a value that was set for a topic."""
+
+
+class SettingRow(NamedTuple):
+    key: str
+    value: str
+    reading: str
+    """The value as people say it; empty where that is the value itself."""
+    default: str
+    """The value that holds without its own."""
+    source: str
+    is_own: bool
+    """Whether it was set for this topic or broker."""
+    text: str
+    """Its documentation."""
+
+
+def setting_rows(client: Client, resource: Resource) -> list[SettingRow]:
+    """Returns the settings of a topic or a broker; those first that were set for it."""
+    entries = describe_configs(client, [resource], synonyms=True)[resource]
+    return sorted(
+        (_setting_row(each, is_topic=resource.type == TOPIC) for each in entries),
+        key=lambda row: (not row.is_own, row.key),
+    )
+
+
+def _setting_row(entry: Entry, *, is_topic: bool) -> SettingRow:
+    known = TOPIC_KEYS.get(entry.name) if is_topic else None
+    return SettingRow(
+        entry.name,
+        HIDDEN if entry.is_sensitive else entry.value or "",
+        reading_of(entry.name, entry.value or ""),
+        _otherwise(entry, OF_TOPIC if is_topic else entry.config_source)
+        or (known.default_text if known else None)
+        or "",
+        SOURCES.get(entry.config_source, "unknown"),
+        entry.config_source == OF_TOPIC if is_topic else entry.config_source != DEFAULT,
+        known.documentation if known else "",
+    )
+
+
+def reading_of(key: str, value: str) -> str:
+    """Returns a size or a duration in its largest unit."""
+    number = int(value) if value.lstrip("-").isdecimal() else 0
+    if number >= LONG_MAX:
+        return "no limit"
+    if key.endswith(".ms") and number >= 1000:
+        return duration_text(number // 1000)
+    return size_text(number) if key.endswith(".bytes") and number >= 1000 else ""
+
+
+def _otherwise(entry: Entry, own: int) -> str | None:
+    """Returns the value that would hold without this one. Its key may have another unit, and is named then."""
+    for each in entry.synonyms:
+        if each.source != own:
+            is_alike = each.name.rpartition(".")[2] == entry.name.rpartition(".")[2]
+            return each.value if is_alike else f"{each.name}={each.value}"
+    return None

@@ -1,0 +1,44 @@
+"""All pages that change nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple
+
+from gateway.console.asked import Asked
+from gateway.console.views import access, groups, nodes, overview, records, schemas, topics, transactions
+
+
+class View(NamedTuple):
+    path: str
+    template: str
+    know: Callable[[Asked], Mapping[str, Any]]
+    """Returns the values of the template. Raises ClientError."""
+
+
+VIEWS: Final = (
+    View("/", "overview.html", overview.overview),
+    View("/findings", "findings.html", overview.findings),
+    View("/topics", "topics/list.html", topics.all_topics),
+    View("/topics/{topic}", "topics/records.html", records.records),
+    View("/topics/{topic}/partitions", "topics/partitions.html", topics.partitions),
+    View("/topics/{topic}/settings", "topics/settings.html", topics.settings),
+    View("/topics/{topic}/groups", "topics/readers.html", topics.with_readers),
+    View("/topics/{topic}/records/{partition:int}/{offset:int}", "topics/record.html", records.one_record),
+    View("/groups", "groups/list.html", groups.all_groups),
+    View("/group", "groups/group.html", groups.one_group),
+    View("/group/explanation", "groups/explanation.html", groups.explanation),
+    View("/schemas", "schemas/list.html", schemas.all_subjects),
+    View("/schema", "schemas/schema.html", schemas.one_version),
+    View("/schema/difference", "schemas/difference.html", schemas.difference),
+    View("/transactions", "transactions/list.html", transactions.all_transactions),
+    View("/transactions/hanging", "transactions/hanging.html", transactions.hanging),
+    View("/transaction", "transactions/transaction.html", transactions.one_transaction),
+    View("/nodes", "nodes/brokers.html", nodes.all_brokers),
+    View("/nodes/quorum", "nodes/quorum.html", nodes.quorum),
+    View("/nodes/directories", "nodes/directories.html", nodes.directories),
+    View("/nodes/{broker:int}", "nodes/broker.html", nodes.one_broker),
+    View("/access/users", "access/users.html", access.users),
+    View("/access/rights", "access/rights.html", access.rights),
+    View("/access/quotas", "access/quotas.html", access.quotas),
+)

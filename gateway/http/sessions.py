@@ -1,0 +1,85 @@
+"""Remembers visitors who have logged in, and slows down those who guess passwords. Pure, and for one thread.
+
+A browser holds a random token alone. Sessions live in this process, so they end with it.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections import OrderedDict
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Final, Generic, NamedTuple, TypeVar
+
+T = TypeVar("T")
+
+SESSIONS_MAX: Final = 1000
+"""Beyond so many, the session that was used least recently ends."""
+IDLE_S: Final = 2 * 3600.0
+LIFE_S: Final = 12 * 3600.0
+ATTEMPTS_MAX: Final = 10
+ATTEMPTS_S: Final = 60.0
+GUESSERS_MAX: Final = 10_000
+
+
+class _Session(NamedTuple, Generic[T]):
+    value: T
+    begun_s: float
+    used_s: float
+
+
+class Sessions(Generic[T]):
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._sessions: OrderedDict[bytes, _Session[T]] = OrderedDict()
+
+    def begin(self, value: T) -> str:
+        """Returns the token of a new session."""
+        token, now_s = secrets.token_urlsafe(), self._clock()
+        self._sessions[_key(token)] = _Session(value, now_s, now_s)
+        if len(self._sessions) > SESSIONS_MAX:
+            self._sessions.popitem(last=False)
+        return token
+
+    def find(self, token: str) -> T | None:
+        now_s = self._clock()
+        # Sessions hold passwords, so old ones go even if nobody asks for them.
+        while self._sessions and now_s - next(iter(self._sessions.values())).used_s >= IDLE_S:
+            self._sessions.popitem(last=False)
+        session = self._sessions.pop(_key(token), None)
+        if session is None or now_s - session.begun_s >= LIFE_S:
+            return None
+        self._sessions[_key(token)] = session._replace(used_s=now_s)
+        return session.value
+
+    def end(self, token: str) -> None:
+        self._sessions.pop(_key(token), None)
+
+
+class Attempts:
+    """Counts logins that have not succeeded: each guesser has ATTEMPTS_MAX in ATTEMPTS_S."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
+
+    def allow(self, guesser: str) -> bool:
+        """Counts an attempt before it is checked, so that many at once gain nothing."""
+        now_s = self._clock()
+        while self._counts and now_s - next(iter(self._counts.values()))[0] >= ATTEMPTS_S:
+            self._counts.popitem(last=False)
+        key = _key(guesser)
+        if key not in self._counts and len(self._counts) >= GUESSERS_MAX:
+            return False
+        since_s, count = self._counts.get(key, (now_s, 0))
+        self._counts[key] = (since_s, count + 1)
+        return count < ATTEMPTS_MAX
+
+    def forgive(self, guesser: str) -> None:
+        self._counts.pop(_key(guesser), None)
+
+
+def _key(text: str) -> bytes:
+    """A digest has one size, and the time of a look-up reveals nothing about the text."""
+    return sha256(text.encode(errors="replace")).digest()

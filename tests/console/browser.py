@@ -1,0 +1,123 @@
+"""A real Chromium, and the processes whose pages it shows."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+from axe_playwright_python.base import AXE_SCRIPT
+from playwright.sync_api import Browser, ConsoleMessage, Dialog, Page, Request, expect, sync_playwright
+
+from tests.support.needs import needs
+from tests.support.node import ROOT
+
+FLAGS: Final = (
+    *("--no-sandbox", "--disable-gpu", "--no-first-run"),
+    # Without these, Chromium calls its makers.
+    *("--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"),
+)
+DEADLINE_MS: Final = 60_000
+PHONE: Final[dict[str, Any]] = {"viewport": {"width": 375, "height": 740}, "is_mobile": True, "has_touch": True}
+_AXE: Final = """async (options) => (await axe.run(document, { resultTypes: ["violations"], ...options })).violations
+    .flatMap((each) => each.nodes.map((node) => `${each.id}: ${node.html.slice(0, 200)} ${node.failureSummary}`))"""
+
+
+@contextmanager
+def chromium() -> Iterator[Browser]:
+    program = shutil.which("chromium") or shutil.which("chromium-browser")
+    needs(program is not None, "Chromium: apt install chromium")
+    expect.set_options(timeout=DEADLINE_MS)
+    with sync_playwright() as driver, driver.chromium.launch(executable_path=program, args=FLAGS) as browser:
+        yield browser
+
+
+@contextmanager
+def tab(browser: Browser, address: str, **options: Any) -> Iterator[Page]:
+    """A visitor with cookies of its own. A script's error, a dialog, or a request to another host fails the test."""
+    complaints: list[str] = []
+
+    def hear(message: ConsoleMessage) -> None:
+        # Chromium reports each page with a refusal or a failure. Tests look at these pages themselves.
+        if not re.search(r"status of (40[0134]|429|502)|ERR_CONNECTION_", message.text):
+            complaints.append(message.text)
+
+    def refuse(dialog: Dialog) -> None:
+        complaints.append(dialog.message)
+        dialog.dismiss()
+
+    def note(request: Request) -> None:
+        if not request.url.startswith(address):
+            complaints.append(request.url)
+
+    with browser.new_context(base_url=address, **options) as context:
+        context.set_default_timeout(DEADLINE_MS)
+        page = context.new_page()
+        page.on("console", hear)
+        page.on("pageerror", lambda error: complaints.append(str(error)))
+        page.on("dialog", refuse)
+        page.on("request", note)
+        yield page
+    assert complaints == []
+
+
+def visit(page: Page, address: str, status: int = 200) -> str:
+    """Opens a page, waits for its late parts, and returns its text."""
+    answer = page.goto(address)
+    expect(page.locator(".wait")).to_have_count(0)
+    text = page.locator("body").inner_text()
+    assert answer is not None and answer.status == status, (address, text[:1000])
+    return text
+
+
+def faults(page: Page) -> list[str]:
+    """Returns all that axe finds in the page as it is now, and whether the page is wider than the screen."""
+    if not page.evaluate("'axe' in window"):
+        page.evaluate(AXE_SCRIPT)
+    found: list[str] = page.evaluate(_AXE, {"preload": False})
+    return [f"{page.url}: {each}" for each in found] + _overflow(page)
+
+
+def faults_elsewhere(page: Page) -> list[str]:
+    """Returns the faults of the page in the dark, on a wide screen and on that of a phone."""
+    usual = page.viewport_size
+    assert usual is not None
+    page.emulate_media(color_scheme="dark")
+    found = faults(page)
+    page.set_viewport_size(PHONE["viewport"])
+    found += faults(page)
+    page.set_viewport_size(usual)
+    return found
+
+
+def log_in(page: Page, password: str, user: str | None = None) -> None:
+    if user is not None:
+        page.get_by_label("User").fill(user)
+    page.get_by_label("Password").fill(password)
+    page.get_by_role("button", name="Log in").click()
+    page.wait_for_url(lambda url: "/login" not in url)
+
+
+def _overflow(page: Page) -> list[str]:
+    assert page.viewport_size is not None
+    width = page.evaluate("document.documentElement.scrollWidth")
+    return [f"{page.url}: {width} pixels wide"] if width > page.viewport_size["width"] else []
+
+
+@contextmanager
+def serving(command: str, *arguments: str) -> Iterator[str]:
+    """Runs `barnabas console` or `barnabas registry` on a free port, and yields the address that it prints."""
+    line = [sys.executable, "-m", "barnabas", command, "--port", "0", *arguments]
+    with subprocess.Popen(line, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert process.stdout is not None
+            found = re.search(r"http://\S+", process.stdout.readline())
+            assert found is not None
+            yield found[0]
+        finally:
+            process.terminate()
+    assert process.returncode == 0

@@ -1,0 +1,76 @@
+"""An address for each page of the console."""
+
+from __future__ import annotations
+
+from typing import Final
+from urllib.parse import quote
+
+MARKUP: Final = "<img src=x onerror=alert(1)>\"'/.."
+RIGHT_TO_LEFT: Final = "مرحبا \u202eשלום"
+ODD: Final = f"{MARKUP} {RIGHT_TO_LEFT} {'w' * 80}"
+"""The name of a group, a user, a subject and a transaction."""
+_ODD: Final = quote(ODD, safe="")
+_RIGHT: Final = f"principal=User:{_ODD}&kind=group&name={_ODD}&pattern=literal&host=*&permission=allow"
+
+WITH_DATA: Final = {
+    "/": "barnabas doctor",
+    "/findings": "barnabas doctor",
+    "/topics": "page-views",
+    "/topics/orders": '"customer"',
+    "/topics/orders/partitions": "3 partitions",
+    "/topics/orders/settings": "259200000",
+    "/topics/orders/groups": "analytics",
+    "/topics/odd/records/0/0": MARKUP,
+    "/groups": MARKUP,
+    f"/group?id={_ODD}": "coordinates it",
+    f"/group/explanation?id={_ODD}": MARKUP,
+    "/schemas": MARKUP,
+    f"/schema?subject={_ODD}": "onerror",
+    "/schema/difference?subject=payments-value": '"method"',
+    "/transactions": MARKUP,
+    "/transactions/hanging": "No coordinator will end these",
+    f"/transaction?id={_ODD}": "Ongoing",
+    "/nodes": "Broker 1",
+    "/nodes/quorum": "active controller",
+    "/nodes/directories": "data",
+    "/nodes/1": "authorizer.class.name",
+    "/access/users": MARKUP,
+    "/access/rights": MARKUP,
+    "/access/quotas": MARKUP,
+    "/new-topic": "Replicas",
+    "/topics/orders/delete": MARKUP,
+    "/topics/orders/empty": "cannot be brought back",
+    "/topics/orders/extend": "no way back",
+    "/topics/orders/setting?key=retention.ms": "Back to the default",
+    "/topics/odd/produce?like=0-0": "Write a record",
+    f"/group/offsets?id={_ODD}&to=end": "New offset",
+    f"/group/delete?id={_ODD}": MARKUP,
+    f"/schemas/new?subject={_ODD}": MARKUP,
+    f"/schemas/level?subject={_ODD}": "BACKWARD_TRANSITIVE",
+    f"/schema/delete?subject={_ODD}": MARKUP,
+    f"/transaction/abort?id={_ODD}": MARKUP,
+    "/transactions/hanging/abort?topic=ledger&partition=0&offset=0": "hangs in ledger-0",
+    "/access/users/new": "Once more",
+    f"/access/users/password?name={_ODD}": MARKUP,
+    f"/access/users/delete?name={_ODD}": MARKUP,
+    "/access/rights/new": "consume",
+    f"/access/rights/delete?{_RIGHT}": MARKUP,
+    "/access/quotas/set": "each client",
+    f"/access/quotas/delete?user={_ODD}&key=producer_byte_rate": MARKUP,
+}
+"""With a text that the page has in the shop."""
+
+EMPTY: Final = {
+    "/": "There are no topics yet",
+    "/topics": "There are no topics yet",
+    "/groups": "There are no groups yet",
+    "/transactions": "No transaction hangs",
+    "/nodes": "Broker 1",
+    "/nodes/quorum": "active controller",
+    "/nodes/directories": "Free",
+    "/access/users": "New user",
+    "/access/rights": "Rights",
+    "/access/quotas": "There are no quotas",
+}
+"""The pages that every cluster has, with a text that they have in an empty one."""
+OF_TOPIC: Final = ("", "/partitions", "/groups", "/settings", "/produce", "/delete")
