@@ -70,8 +70,11 @@ FLOOR: Final = {
 OF_SEVERAL_NODES: Final = ("leader changes", "coordinator changes")
 """Clusters of one node cannot: nobody else could lead."""
 
-FOCUSED: Final = range(1_000_000, 2_000_000)
+FOCUSED: Final = range(1_000_000, 3_000_000)
 """In these seeds a group always uses the consumer protocol, and in every third one the last replica loses its power."""
+LIGHT: Final = range(2_000_000, 3_000_000)
+"""These of them leave out transactions, tables and deleted topics, and take less than half of the time."""
+OF_TRANSACTIONS: Final = ("commits", "aborts", "fencings", "coordinator changes")
 LAST_REPLICA_FAULTS: Final = (
     *("last_loses_power",) * 6, "isolate", "isolate_leader", "isolate_coordinator", "reset", "slow_links",
 )  # fmt: skip
@@ -92,7 +95,17 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     if seed not in FOCUSED:
         return plan
     plan = replace(plan, members=rng.choice((2, 3, 4)))
-    return _with_last_replica_faults(plan) if seed % 3 == 0 else plan
+    if seed % 3 == 0:
+        plan = _with_last_replica_faults(plan)
+    if seed in LIGHT:
+        floor = {name: least for name, least in plan.floor.items() if name not in OF_TRANSACTIONS}
+        plan = replace(plan, transactors=0, copiers=0, tables=0, recreators=0, faults=5, calm_s=2.0, floor=floor)
+    return plan
+
+
+def counts_for(seed: int) -> dict[str, int]:
+    """Returns the least of everything that a run of this seed shows to count."""
+    return {name: least for name, least in FLOOR.items() if seed not in LIGHT or name not in OF_TRANSACTIONS}
 
 
 def _with_last_replica_faults(plan: Plan) -> Plan:

@@ -44,7 +44,7 @@ from tests.simulation.loop import Stuck, VirtualLoop
 from tests.simulation.machine import DrawnRandom, Machine
 from tests.simulation.members import Member
 from tests.simulation.network import Network
-from tests.simulation.plan import FLOOR, FOCUSED, Plan, plan_of
+from tests.simulation.plan import FOCUSED, Plan, counts_for, plan_of
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
 from tests.simulation.stable_reads import StableReader
@@ -117,7 +117,7 @@ class Result:
 
     def meets_floor(self) -> bool:
         """Whether this run is one of those that count: enough of everything."""
-        return all(self.counts[name] >= least for name, least in FLOOR.items())
+        return all(self.counts[name] >= least for name, least in counts_for(self.seed).items())
 
 
 class World:
