@@ -33,6 +33,9 @@ class GroupHistory:
     def generations(self) -> int:
         return len(self._began)
 
+    def joined(self, generation: int) -> None:
+        """A new member has its first answer, which `assigned` tells next."""
+
     def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float) -> None:
         self._began.setdefault(generation, now)
         for partition in partitions:
@@ -68,10 +71,16 @@ class GroupHistory:
 class EpochHistory(GroupHistory):
     """A member keeps partitions in an epoch that is over, until the next owner has them."""
 
-    def __init__(self, violation: Callable[[str], None]) -> None:
+    def __init__(self, violation: Callable[[str], None], *, has_both_protocols: bool = False) -> None:
         super().__init__(violation)
+        self._has_both_protocols = has_both_protocols
         self._latest: dict[int, tuple[str, float]] = {}
         """By partition, its last owner, and when that was told so."""
+
+    def joined(self, generation: int) -> None:
+        # The answers of a new group's first epochs may be lost. Then only an epoch that goes back shows it.
+        if self._has_both_protocols and any(generation <= each for each, _ in self._owners):
+            self._owners.clear()
 
     def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float) -> None:
         if generation <= NEW_GROUP:

@@ -78,6 +78,8 @@ class ConsumerMember(GroupMember):
             self._owned = sorted(part for topic in answer.assignment.topic_partitions for part in topic.partitions)
             self._positions = {part: offset for part, offset in self._positions.items() if part in self._owned}
             self._topic_id = next((each.topic_id for each in answer.assignment.topic_partitions), self._topic_id)
+        if joins:
+            self._history.joined(answer.member_epoch)
         if answer.assignment is not None or answer.member_epoch != self._generation:
             self._generation = answer.member_epoch
             self._history.assigned(self.name, self._generation, self._owned, self.loop.now)

@@ -29,6 +29,7 @@ Assignments = SyncGroupRequest.SyncGroupRequestAssignment
 
 class Member(GroupMember):
     async def run(self) -> None:
+        known_as = ""
         while not self.is_stopping:
             joined = await self._join()
             assigned = None if joined is None else await self._sync(joined)
@@ -36,6 +37,9 @@ class Member(GroupMember):
                 await self.pause(0.5)
                 continue
             self._generation = -1 if joined is None else joined.generation_id
+            if known_as != self._member_id:
+                known_as = self._member_id
+                self._history.joined(self._generation)
             self._history.assigned(self.name, self._generation, assigned, self.loop.now)
             await self._work(assigned)
         await self._leave()

@@ -25,6 +25,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     230010: "a follower whom the controller had refused while its fetch waited was never proposed again",
     240582: "a new coordinator showed an assignment that was not committed, and the next one made it anew",
     261267: "a topic made anew while its old log was offline had two logs in the end, and the node did not start",
+    1000358: "the checker missed that an empty group began anew as a classic one, as its first answers were lost",
 }
 """Seeds of failures that were mended, with what was wrong."""
 

@@ -95,3 +95,18 @@ def test_a_member_commits_what_another_one_has() -> None:
     history.assigned("b", 2, [1], 3.0)
     history.committed("a", 1, 1, 4, 3.1)
     assert "it is over" in found[0]
+
+
+@pytest.mark.parametrize(
+    ("has_both_protocols", "is_new", "violations"), [(True, True, 0), (True, False, 1), (False, True, 1)]
+)
+def test_epochs_begin_anew_only_with_a_new_member_of_another_protocol(
+    has_both_protocols: bool, is_new: bool, violations: int
+) -> None:
+    found: list[str] = []
+    history = EpochHistory(found.append, has_both_protocols=has_both_protocols)
+    history.assigned("a", 3, [0], 1.0)
+    if is_new:
+        history.joined(3)
+    history.assigned("b", 3, [0], 9.0)
+    assert len(found) == violations

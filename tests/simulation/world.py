@@ -144,7 +144,11 @@ class World:
         self.recreators: list[Recreator] = []
         self.uses_consumer_protocol = seed % 3 == 2 or seed in FOCUSED
         """Members of groups do; the others use the classic one."""
-        self.group_history = (EpochHistory if self.uses_consumer_protocol else GroupHistory)(self.violation)
+        self._has_both_protocols = self.uses_consumer_protocol and seed % 2 == 0
+        """The first member does not know the consumer protocol, so the group changes between both."""
+        self.group_history = GroupHistory(self.violation)
+        if self.uses_consumer_protocol:
+            self.group_history = EpochHistory(self.violation, has_both_protocols=self._has_both_protocols)
         self.transactors: list[TransactorLineage] = []
         self.copiers: list[CopierLineage] = []
         self.tables: list[TableLineage] = []
@@ -390,8 +394,7 @@ class World:
         for number in range(plan.committers):
             self.committers.append(self.client(f"committer{number}", Committer, group=f"group{number}"))
         for number in range(plan.members):
-            # In even seeds the first one does not know the consumer protocol, so the group changes between both.
-            is_newer = self.uses_consumer_protocol and (number > 0 or self.seed % 2 == 1)
+            is_newer = self.uses_consumer_protocol and (number > 0 or not self._has_both_protocols)
             member = ConsumerMember if is_newer else Member
             self.members.append(self.client(f"member{number}", member, history=self.group_history, **common))
         configs = {key: value for key, value in plan.topic_configs.items() if key == "flush.messages"}
