@@ -86,6 +86,23 @@ class Read(msgspec.Struct, tag=True):
     """Whether to return records of transactions that are open or were aborted, too."""
 
 
+class Decode(msgspec.Struct, tag=True):
+    """Asks for the JSON of a key or a value that has a schema's id."""
+
+    registry_url: str
+    data: bytes
+
+
+class Encode(msgspec.Struct, tag=True):
+    """Asks for the bytes of a JSON value: under `schema`, which is registered, or under the subject's latest."""
+
+    registry_url: str
+    json: bytes
+    subject: str
+    schema: str | None
+    message: str | None
+
+
 class Committed(msgspec.Struct, tag=True):
     """Asks for what a group has committed, as (topic, partition, offset). None says that this node does not know."""
 
@@ -135,6 +152,8 @@ Request = (
     | Leaders
     | Produce
     | Read
+    | Decode
+    | Encode
     | Committed
     | Groups
     | ActiveController

@@ -39,6 +39,14 @@ group export readers > offsets.json
 group import offsets.json
 group delete-offsets readers -t orders
 group delete readers
+schema register invoices-value invoice.avsc
+schema check invoices-value invoice.avsc
+schema list
+schema show invoices-value
+schema level invoices-value --set FULL
+produce invoices '{"total": 12}' --encode
+consume invoices -e --decode
+schema delete invoices-value
 config get topic orders
 config set topic orders retention.ms=86400000
 config unset topic orders retention.ms

@@ -8,16 +8,19 @@ a coroutine. Only what waits for others (`wait_for_records`, `wait_until_consume
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Mapping
-from typing import Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn, TypeVar
 
 from barnabas.node_messages import (
     ClearFaults,
     Committed,
     CreateTopic,
+    Decode,
+    Encode,
     Fault,
     Groups,
     Leaders,
@@ -67,6 +70,25 @@ class Helpers(ABC):
     def rest_proxy_url(self) -> str:
         """Where clients find a REST proxy. It starts at its first request."""
         return f"http://{self._first.rest_port}"
+
+    @checked
+    def decode(self, data: bytes | None) -> Any:
+        """Returns a key or a value with a schema's id as `json.loads` would: `decode(record.value)`. None stays None.
+
+        Raises BrokerError if it has no schema of this registry."""
+        if data is None:
+            return None
+        return json.loads(self._first.process.ask(Decode(self.schema_registry_url, bytes(data)), bytes))
+
+    @checked
+    def encode(self, value: object, subject: str, schema: str | None = None, *, message: str | None = None) -> bytes:
+        """Returns the bytes of a value under the latest schema of a subject, for `produce`.
+
+        `schema` is the text of one to register there first. `message` names one of Protobuf's. Raises BrokerError if
+        the value does not fit."""
+        request = Encode(self.schema_registry_url, json.dumps(value).encode(), subject, schema, message)
+        data: bytes = self._first.process.ask(request, bytes)
+        return data
 
     # Records.
 

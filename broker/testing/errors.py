@@ -3,3 +3,7 @@
 
 class UnknownName(Exception):
     """There is no such API, or no such error code."""
+
+
+class Unconvertible(Exception):
+    """A value or a record does not fit its schema, or the registry does not have the schema."""

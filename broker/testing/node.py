@@ -11,6 +11,8 @@ from barnabas.node_messages import (
     Committed,
     CreateTopic,
     Cut,
+    Decode,
+    Encode,
     Fault,
     Groups,
     Leaders,
@@ -86,7 +88,7 @@ class TestedNode:
         ]
 
     async def answer(self, request: Request) -> Any:
-        """Raises ApiError, UnknownName, or OSError where the node does not answer itself."""
+        """Raises ApiError, UnknownName, Unconvertible, or OSError where the node does not answer itself."""
         match request:
             case Reset():
                 self.node.faults.clear()
@@ -102,6 +104,10 @@ class TestedNode:
                 return await self._requests.produce(request)
             case Read():
                 return await self._requests.read(request)
+            case Decode() | Encode():
+                from broker.testing.schemas import converted  # Most tests have no schemas.
+
+                return await self._environment.executor.lane("schemas").run(converted, request)
             case Committed():
                 return await self._requests.committed(request)
             case Groups():

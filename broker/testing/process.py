@@ -23,7 +23,7 @@ import msgspec
 
 from barnabas.node_messages import LENGTH_BYTES, TOKEN, Answer, Failure, Request, Start, Stop, framed
 from broker.environment.errors import StartupError
-from broker.testing.errors import UnknownName
+from broker.testing.errors import Unconvertible, UnknownName
 from broker.testing.links import LinkLoop
 from broker.testing.node import TestedNode
 from config.definition import ConfigError
@@ -127,7 +127,7 @@ class _Process:
             return _answer(await self._tested.answer(request))
         except ApiError as error:
             return Failure(f"{error.code.name}: {error.message or error.code.message}")
-        except (UnknownName, OSError) as error:
+        except (UnknownName, Unconvertible, OSError) as error:
             return Failure(str(error))
         except Exception as error:
             logger.exception("the node cannot do the request of a test")

@@ -8,9 +8,6 @@ from client.errors import ClientError
 
 SUBJECT_NOT_FOUND: Final = 40401
 VERSION_NOT_FOUND: Final = 40402
-SCHEMA_NOT_FOUND: Final = 40403
-SUBJECT_SOFT_DELETED: Final = 40404
-VERSION_SOFT_DELETED: Final = 40406
 
 
 class RegistryDown(ClientError):
@@ -34,3 +31,7 @@ class UnusableSchema(ClientError):
 
 class Misfit(ClientError):
     """A value or a record does not fit its schema."""
+
+
+class NotJson(Misfit):
+    """The text of a value is not JSON."""

@@ -115,9 +115,11 @@ class Registry:
         """Returns the parsed schema of an id if that takes no request."""
         return self._schemas.get(schema_id)
 
-    def parsed(self, definition: Definition) -> Schema:
-        """Parses a schema, and fetches its references for that. Raises UnusableSchema, too."""
-        return _Resolving(self).parsed(definition)
+    def parsed(self, definition: Definition, *, is_new: bool = False) -> Schema:
+        """Parses a schema, and fetches its references for that. Raises UnusableSchema, too.
+
+        A schema that `is_new` must not have the faults that older registries accepted."""
+        return _Resolving(self).parsed(definition, is_new=is_new)
 
     def places(self, schema_id: int) -> list[tuple[str, int]]:
         """Returns the subjects and versions that have an id."""
@@ -197,13 +199,13 @@ class _Resolving:
         """None marks a version whose own references are being fetched."""
         self.characters = 0
 
-    def parsed(self, definition: Definition, depth: int = 0) -> Schema:
+    def parsed(self, definition: Definition, depth: int = 0, *, is_new: bool = False) -> Schema:
         from schemas import InvalidSchema, parse
 
         self.characters += len(definition.schema)
         references = self._references(definition.references or (), depth + 1)
         try:
-            return parse(definition.schema_type, definition.schema, references, stored=True)
+            return parse(definition.schema_type, definition.schema, references, stored=not is_new)
         except InvalidSchema as error:
             raise UnusableSchema(str(error)) from None
 

@@ -11,14 +11,18 @@
 
 from __future__ import annotations
 
+import json
 import math
 import time
 from collections.abc import Callable, Hashable
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+import msgspec
 
 from client.errors import ClientError
 from client.schemas.cache import Cache
-from client.schemas.errors import Misfit, RegistryRefused, UnusableSchema
+from client.schemas.errors import Misfit, NotJson, RegistryRefused, UnusableSchema
 from client.schemas.wire import HEAD_BYTES, framed, schema_id_in
 
 if TYPE_CHECKING:
@@ -30,6 +34,8 @@ MISSES_FREE: Final = 20
 """A source may name so many unknown ids at once. It regains one each MISS_S."""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
+_PLAIN: Final = msgspec.json.Decoder()
+_EXACT: Final = msgspec.json.Decoder(float_hook=Decimal)
 
 
 class Decoded(NamedTuple):
@@ -38,12 +44,19 @@ class Decoded(NamedTuple):
     schema_id: int
     schema_type: str
 
+    @property
+    def json(self) -> bytes:
+        try:
+            return msgspec.json.encode(self.value)
+        except UnicodeError:
+            return json.dumps(self.value).encode()  # It can escape half of a surrogate pair.
+
 
 class Serde:
     def __init__(
         self,
         registry: Registry,
-        warn: Callable[[str], None] = lambda text: None,
+        warn: Callable[[ClientError], None] = lambda error: None,
         clock: Callable[[], float] = time.monotonic,
         *,
         avro_json: bool = False,
@@ -89,6 +102,11 @@ class Serde:
         except InvalidValue as error:
             raise Misfit(str(error)) from None
 
+    def encode_json(self, text: bytes, schema_id: int, message: str | None = None) -> bytes:
+        """Does the same with the text of a value. Avro's decimals keep all their digits."""
+        is_avro = self.registry.schema(schema_id).schema_type == "AVRO"
+        return self.encode(value_of(text, is_exact=is_avro), schema_id, message)
+
     def _decoded(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
         from schemas import InvalidValue
 
@@ -116,5 +134,15 @@ class Serde:
             else:
                 self._down_until = self._clock() + PAUSE_S
             if not is_unknown:
-                self._warn(f"Schema {schema_id}: {error}")
+                self._warn(
+                    UnusableSchema(f"Schema {schema_id}: {error}") if isinstance(error, UnusableSchema) else error
+                )
             return None
+
+
+def value_of(text: bytes, *, is_exact: bool = False) -> Any:
+    """Reads JSON. With `is_exact`, fractions are Decimal. Raises NotJson."""
+    try:
+        return (_EXACT if is_exact else _PLAIN).decode(text)
+    except (msgspec.DecodeError, UnicodeError, RecursionError, ArithmeticError) as error:
+        raise NotJson(f"it is not JSON in UTF-8 ({error})") from None

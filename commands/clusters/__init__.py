@@ -13,6 +13,7 @@ COMMANDS: Final = {
     "produce": "write records to a topic",
     "consume": "print the records of topics",
     "group": "show consumer groups, and change their offsets",
+    "schema": "list, show, register, check and delete schemas",
     "txn": "show transactions, and abort hanging ones",
     "config": "show and change settings of topics, brokers, groups and others",
     "cluster": "show the cluster's state, move partitions, raise feature levels",

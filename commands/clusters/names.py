@@ -27,13 +27,22 @@ def names_of(kind: str, options: argparse.Namespace) -> list[str]:
     found: list[str] = []
 
     def ask() -> None:
-        with suppress(Exception), _client(options) as client:
-            found.extend(sorted(names_in(client, kind)))
+        with suppress(Exception):
+            found.extend(sorted(_asked(kind, options)))
 
     asking = Thread(target=ask, daemon=True)
     asking.start()
     asking.join(_PATIENCE_S)
     return found
+
+
+def _asked(kind: str, options: argparse.Namespace) -> Collection[str]:
+    if kind == "subject":
+        from commands.schemas.finding import registry_of
+
+        return registry_of(options).subjects()
+    with _client(options) as client:
+        return names_in(client, kind)
 
 
 def _client(options: argparse.Namespace) -> Client:

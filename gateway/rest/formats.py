@@ -5,12 +5,13 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from client.schemas.errors import Misfit
 from client.schemas.registry import AVRO, JSON, PROTOBUF
+from client.schemas.serde import value_of
 
 BINARY: Final = "binary"
 PLAIN_JSON: Final = "json"
@@ -31,16 +32,9 @@ def formats_in(header: str) -> list[str]:
     return [each.lower() for each in _EMBEDDED.findall(header)]
 
 
-def value_of(data: msgspec.Raw) -> Any:
-    """Raises Misfit."""
-    try:
-        return msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise Misfit(f"it is not JSON that can be read: {error}") from None
-
-
-def from_base64(text: object) -> bytes:
+def from_base64(data: msgspec.Raw) -> bytes:
     """Line breaks are allowed, because the command `base64` writes them. Raises Misfit."""
+    text = value_of(bytes(data))
     if not isinstance(text, str):
         raise Misfit("it must be a string in base64")
     try:

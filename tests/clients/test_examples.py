@@ -10,6 +10,7 @@ from commands.clusters import COMMANDS
 from commands.examples import examples
 from tests.support.kafka_commands import DEADLINE_S
 from tests.support.node import ROOT, running_node
+from tests.support.ports import free_ports
 
 ELSEWHERE = (
     *(
@@ -23,7 +24,7 @@ ELSEWHERE = (
         "registry",
         "rest",
     ),
-    *("group delete", "group import", "group seek", "topic delete", "user"),
+    *("group delete", "group import", "group seek", "schema delete", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),
 )
 """These want an authorizer or other nodes, somebody who answers or looks, or a transaction."""
@@ -32,8 +33,11 @@ ELSEWHERE = (
 def test_examples_work_one_after_the_other(tmp_path: Path) -> None:
     lines = [line for line in examples("") if line.split()[0] in COMMANDS and not f"{line}\n".startswith(ELSEWHERE)]
     assert lines[0].startswith("topic create") and len(lines) > 30
-    with running_node(tmp_path / "node") as node:
+    (port,) = free_ports(1)
+    (tmp_path / "invoice.avsc").write_text('{"type":"record","name":"I","fields":[{"name":"total","type":"int"}]}')
+    with running_node(tmp_path / "node", {"gateway.registry.port": str(port)}) as node:
         environ = {"BARNABAS_BOOTSTRAP_SERVER": node.bootstrap, "PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin"}
+        environ["BARNABAS_SCHEMA_REGISTRY"] = f"http://127.0.0.1:{port}"
         for line in lines:
             done = subprocess.run(
                 ["sh", "-c", f"{sys.executable} -m barnabas {line}"],

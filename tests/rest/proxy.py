@@ -5,9 +5,10 @@ from __future__ import annotations
 import base64
 import http.client
 import json
+import socket
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -18,6 +19,7 @@ from gateway.http.server import Listener, Server, listen
 from gateway.http.service import Service, Surroundings
 from gateway.rest.formats import V2, content_type_of
 from gateway.rest.serving import rest_proxy_of
+from tests.support.kafka_commands import started
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -184,3 +186,24 @@ def proxy_here(
         server.should_exit = True
         thread.join()
         service.close()
+
+
+@contextmanager
+def apis_of(
+    bootstrap: str, folder: Path, of_registry: Sequence[str] = (), of_proxy: Sequence[str] = ()
+) -> Iterator[Proxy]:
+    """`barnabas registry` and `barnabas rest` for any cluster, with the lines of their property files."""
+    rest, registry = free_ports(2)
+    proxy = Proxy(rest, bootstrap, f"http://127.0.0.1:{registry}")
+    (folder / "registry.properties").write_text("\n".join(of_registry))
+    (folder / "rest.properties").write_text("\n".join([*of_proxy, f"schema.registry.url={proxy.registry_url}"]))
+    with ExitStack() as processes:
+        for name, port in (("registry", registry), ("rest", rest)):
+            processes.enter_context(started(f"{name} {folder / name}.properties -b {bootstrap} --port {port}"))
+        wait_until(lambda: _listens(rest) and _listens(registry), "both listen")
+        yield proxy
+
+
+def _listens(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0

@@ -24,7 +24,6 @@ from gateway.rest.formats import (
     content_type_of,
     formats_in,
     from_base64,
-    value_of,
 )
 from gateway.rest.subjects import Choice
 
@@ -130,7 +129,7 @@ def _records(body: _Body) -> list[_Record]:
 
 def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str | None) -> _Part:
     if format == BINARY:
-        return _Part(name, lambda data: from_base64(value_of(data)))
+        return _Part(name, from_base64)
     if format == PLAIN_JSON:
         return _Part(name, compact)
     if schema_id is None and schema is None:
@@ -141,7 +140,7 @@ def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str
     if chosen.schema_type != SCHEMA_TYPES[format]:
         problem = f"Schema {chosen.id} is {chosen.schema_type}, and Content-Type names {format}"
         raise ApiError(errors.INVALID_SCHEMA, problem)
-    return _Part(name, lambda data: subjects.serde.encode(value_of(data), chosen.id), chosen.id)
+    return _Part(name, lambda data: subjects.serde.encode_json(bytes(data), chosen.id), chosen.id)
 
 
 def _refuse_without_schema(name: str) -> Any:

@@ -16,10 +16,11 @@ from client.errors import ClientError
 from client.producer import NewRecord, Outcome, Written
 from client.schemas.errors import Misfit
 from client.schemas.registry import Definition
+from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
 from gateway.rest.callers import Caller, Callers
 from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, explained_v3
-from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64, value_of
+from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
 from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, Choice, Chosen
 from gateway.rest.times import milliseconds_of, time_of
 from gateway.rest.v3.resources import check_cluster
@@ -159,7 +160,7 @@ class _Stream:
                 told[part] = {"type": kind, "size": len(data)}
                 return data
             chosen = self._choose(_choice(self._topic, part, kind, given))
-            data = self.caller.subjects.serde.encode(value_of(given.data), chosen.id)
+            data = self.caller.subjects.serde.encode_json(bytes(given.data), chosen.id)
         except Misfit as error:
             raise ApiError(BAD_REQUEST, f"{part}: {error}") from None
         told[part] = {
@@ -201,9 +202,9 @@ def _without_schema(kind: str, given: _Data) -> bytes:
         raise Misfit(f"the type {kind} has no schema and no subject")
     if kind == "JSON":
         return compact(given.data)
-    value = value_of(given.data)
     if kind == "BINARY":
-        return from_base64(value)
+        return from_base64(given.data)
+    value = value_of(bytes(given.data))
     if kind != "STRING":
         raise Misfit(f"the type must be one of BINARY, JSON, STRING, {', '.join(_TYPES_WITH_SCHEMA)}")
     if not isinstance(value, str):

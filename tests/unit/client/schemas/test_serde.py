@@ -81,7 +81,7 @@ class Reading:
     def __init__(self, url: str) -> None:
         self.now = 0.0
         self.warnings: list[str] = []
-        self.serde = Serde(Registry(url), self.warnings.append, lambda: self.now)
+        self.serde = Serde(Registry(url), lambda error: self.warnings.append(str(error)), lambda: self.now)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,31 @@
+"""Keys and values with schemas, for tests. The tests' own process cannot import the rooms that know the languages.
+
+Both functions block while they ask the node's registry, so they run on a thread. They keep no schema, because a reset
+gives the same ids to others.
+"""
+
+from __future__ import annotations
+
+from barnabas.node_messages import Decode, Encode
+from broker.testing.errors import Unconvertible
+from client.errors import ClientError
+from client.schemas.languages import language_of
+from client.schemas.registry import AVRO, Definition, Registry
+from client.schemas.serde import Serde
+
+
+def converted(request: Decode | Encode) -> bytes:
+    """Returns JSON for Decode, and the bytes of a key or a value for Encode."""
+    with Registry(request.registry_url) as registry:
+        try:
+            if isinstance(request, Decode):
+                return Serde(registry).read(request.data).json
+            return Serde(registry).encode_json(request.json, _schema_id(registry, request), request.message)
+        except ClientError as error:
+            raise Unconvertible(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
+
+
+def _schema_id(registry: Registry, request: Encode) -> int:
+    if request.schema is None:
+        return registry.version(request.subject).id
+    return registry.register(request.subject, Definition(request.schema, language_of(request.schema) or AVRO))

@@ -1,0 +1,82 @@
+"""Finds the Schema Registry of a command. It imports the client only when a command asks for it."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from client.addresses import Address, parse_addresses
+from client.errors import ClientError
+from commands.clusters.arguments import bootstrap_of
+from commands.kafka.connecting import client_properties
+
+if TYPE_CHECKING:
+    from client.schemas.registry import Registry
+
+VARIABLE: Final = "BARNABAS_SCHEMA_REGISTRY"
+KEY: Final = "schema.registry.url"
+NODE_PORT: Final = 9092
+REGISTRY_PORT: Final = 8081
+LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
+NAME_IT: Final = f"name the registry by --schema-registry URL, ${VARIABLE}, or {KEY} in the file of --command-config"
+LOG_IN: Final = (
+    "put basic.auth.user.info=USER:PASSWORD into the file of --command-config, "
+    "or basic.auth.credentials.source=SASL_INHERIT to use the cluster's login"
+)
+
+
+def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) -> None:
+    parser.add_argument(
+        "--schema-registry",
+        metavar="URL",
+        default=argparse.SUPPRESS if is_again else None,
+        help=f"the address of the registry; else ${VARIABLE}, {KEY} in FILE, or that of a local node",
+    )
+
+
+def usual_url(bootstrap: str) -> str | None:
+    """Returns the address of the registry of a plain local node.
+
+    A node at another port is another cluster, and the same ids mean other schemas there."""
+    for host, port in parse_addresses(bootstrap):
+        if host.lower() in LOCAL_HOSTS and port == NODE_PORT:
+            return f"http://{Address(host, REGISTRY_PORT)}"
+    return None
+
+
+def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registry:
+    """Returns a client, which has not connected yet. Raises ClientError if no registry is known."""
+    from client.schemas.access import access_of
+    from client.schemas.registry import Registry
+
+    bootstrap = bootstrap_of(options)
+    properties = client_properties(*filter(None, [options.command_config]), servers=bootstrap)
+    named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(KEY))
+    url = next((each for each in named if each and each.strip()), None) or usual_url(bootstrap)
+    if url is None:
+        raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
+    return Registry(url, access_of(properties), timeout_s)
+
+
+def with_remedy(error: ClientError) -> str:
+    from client.schemas.errors import RegistryDown, RegistryRefused
+
+    text = str(error).removesuffix(".")
+    if isinstance(error, RegistryDown):
+        return f"{text}; start it, or {NAME_IT}"
+    return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefused) and error.status == 401 else str(error)
+
+
+@contextmanager
+def asking(options: argparse.Namespace) -> Iterator[Registry]:
+    """Gives the registry, and adds remedies to its errors."""
+    from client.schemas.errors import RegistryDown, RegistryRefused
+
+    try:
+        with registry_of(options) as registry:
+            yield registry
+    except (RegistryDown, RegistryRefused) as error:
+        raise ClientError(with_remedy(error)) from None

@@ -1,0 +1,41 @@
+"""Options about schemas that several commands have."""
+
+from __future__ import annotations
+
+import argparse
+
+from commands.schemas.finding import add_registry
+
+
+def add_type(parser: argparse._ActionsContainer) -> None:
+    parser.add_argument(
+        "--type",
+        type=lambda text: text.upper().replace("JSONSCHEMA", "JSON"),
+        choices=("AVRO", "JSON", "PROTOBUF"),
+        help="the language of a schema's file, if its text and name leave that open",
+    )
+
+
+def add_encoding(parser: argparse.ArgumentParser) -> None:
+    """Adds the options of `produce`."""
+    group = parser.add_argument_group("schemas", "With one of these, the input is JSON and the record has a schema.")
+    group.add_argument("--encode", action="store_true", help="values have the latest schema of TOPIC-value")
+    for prefix, part in (("--", "value"), ("--key-", "key")):
+        group.add_argument(f"{prefix}schema", metavar="FILE", help=f"{part}s have this schema, which is registered")
+        group.add_argument(f"{prefix}subject", metavar="SUBJECT", help=f"the subject of {part}s; else TOPIC-{part}")
+        group.add_argument(f"{prefix}schema-id", type=number, metavar="N", help=f"{part}s have the schema of this id")
+        group.add_argument(f"{prefix}message", metavar="NAME", help=f"Protobuf's message of {part}s; else the first")
+    add_type(group)
+    add_registry(group)
+
+
+def wants_encoding(options: argparse.Namespace) -> bool:
+    names = ("schema", "subject", "schema_id", "message")
+    return options.encode or any(getattr(options, prefix + name) for prefix in ("", "key_") for name in names)
+
+
+def number(text: str) -> int:
+    """Reads a version or an id. It is a type of argparse."""
+    if not (text.isascii() and text.isdigit() and 0 < int(text[:11]) < 2**31):
+        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 on")
+    return int(text)

@@ -1,0 +1,87 @@
+"""Finds and registers versions of subjects, with errors that say how to go on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from client.errors import ClientError
+from client.schemas.errors import SUBJECT_NOT_FOUND, VERSION_NOT_FOUND, RegistryRefused
+from client.schemas.registry import LATEST, Definition, Registry, Verdict, Version
+from commands.clusters.choices import unknown
+
+INCOMPATIBLE: Final = 409
+INVALID: Final = 422
+_DESCRIPTION: Final = re.compile(r"""description:['"](.*?)(?:', additionalInfo:'.*)?['"]\}$""", re.DOTALL)
+_CONTEXT: Final = ("{oldSchema", "{validateFields", "{compatibility")
+
+
+def version_of(registry: Registry, subject: str, version: int | str = LATEST, *, deleted: bool = False) -> Version:
+    """Raises ClientError."""
+    try:
+        return registry.version(subject, version, deleted=deleted)
+    except RegistryRefused as error:
+        if error.code == SUBJECT_NOT_FOUND:
+            known = registry.subjects(deleted=deleted)
+            if f"{subject}-value" in known:
+                raise ClientError(f"There is no subject {subject}; did you mean {subject}-value?") from None
+            raise unknown(subject, known, "subject") from None
+        if error.code == VERSION_NOT_FOUND:
+            versions = ", ".join(map(str, registry.versions(subject, deleted=deleted)))
+            raise ClientError(f"{subject} has no version {version}, only {versions}") from None
+        raise
+
+
+def live_versions(registry: Registry, subject: str) -> list[int]:
+    """Returns none for a subject that is missing or deleted."""
+    try:
+        return registry.versions(subject)
+    except RegistryRefused as error:
+        if error.code != SUBJECT_NOT_FOUND:
+            raise
+        return []
+
+
+def register(registry: Registry, subject: str, definition: Definition, file: str, *, normalize: bool = False) -> int:
+    """Returns the id. Raises ClientError."""
+    try:
+        with naming(file):
+            return registry.register(subject, definition, normalize=normalize)
+    except RegistryRefused as error:
+        if error.status != INCOMPATIBLE:
+            raise
+        reasons = reasons_of(check(registry, subject, definition)) or [str(error)]
+        lines = [
+            f"{file} is not compatible with {subject}, and was not registered:",
+            *(f"  {each}" for each in reasons),
+        ]
+        raise ClientError("\n".join([*lines, "Change the schema, or the rule: see `barnabas schema level`."])) from None
+
+
+def check(registry: Registry, subject: str, definition: Definition, version: int | str | None = None) -> Verdict:
+    """Checks against one version, or as a registration would. Not every registry has a call for the latter."""
+    try:
+        return registry.check(subject, definition, version)
+    except RegistryRefused as error:
+        if version is not None or error.status not in (404, 405):
+            raise
+    return registry.check(subject, definition, LATEST)
+
+
+def reasons_of(verdict: Verdict) -> list[str]:
+    """Returns the sentences in a registry's messages, without the old schema."""
+    messages = [each for each in verdict.messages if not each.startswith(_CONTEXT)]
+    return list(dict.fromkeys(found[1] if (found := _DESCRIPTION.search(each)) else each for each in messages))
+
+
+@contextmanager
+def naming(file: str) -> Iterator[None]:
+    """Puts the file's name in front of a refusal of its schema."""
+    try:
+        yield
+    except RegistryRefused as error:
+        if error.status != INVALID:
+            raise
+        raise ClientError(f"{file}: {error}") from None
