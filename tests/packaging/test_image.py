@@ -5,14 +5,18 @@ wurstmeister/kafka. Real containers are for `make compose-test`."""
 from __future__ import annotations
 
 import base64
+import os
 import shlex
+import sys
 from collections.abc import Mapping
+from pathlib import Path
 
 import pytest
 
 from tests.support.certificates import Authority
 from tests.support.image import image_script
 from tests.support.key_stores import PASSWORD, key_store, trust_store
+from tests.support.node import ROOT
 
 TOPICS = "image kafka-topics.sh --bootstrap-server localhost:9092"
 
@@ -341,3 +345,10 @@ def test_keys_and_certificates_lie_where_those_images_have_them(
     )
     assert "Created topic over-tls" in said
     assert PASSWORD not in said
+
+
+def test_a_container_writes_nothing_into_the_folders_of_this_machine() -> None:
+    """A system's own Python lies in /usr, and so do the commands of the image."""
+    marks = [Path(folder, f"mark-{os.getpid()}") for folder in (sys.base_prefix, ROOT)]
+    image_script("\n".join(f"touch {shlex.quote(f'.{mark}')} || true" for mark in marks))
+    assert [mark for mark in marks if mark.exists()] == []

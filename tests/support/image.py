@@ -39,8 +39,11 @@ mount --rbind /dev dev
 mount -t tmpfs tmpfs tmp
 chmod 1777 tmp
 for folder in $SHARED; do
-    mkdir -p ".$folder"
-    mount --bind "$folder" ".$folder"
+    # The overlay has all folders of the root's own file system. A system's Python is in /usr, where the image writes.
+    if [ "$(stat -c %m "$folder")" != / ]; then
+        mkdir -p ".$folder"
+        mount --bind -o ro "$folder" ".$folder"
+    fi
     while [ "$folder" != / ]; do folder=$(dirname "$folder"); chmod a+x ".$folder"; done
 done
 printf 'root:x:0:0::/root:/bin/sh\\n' > etc/passwd
