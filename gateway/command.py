@@ -41,8 +41,8 @@ def run(options: argparse.Namespace) -> int:
     listeners = [listening_with(each, service.app, scheme, properties) for each, scheme in bound.items()]
     urls = ", ".join(f"{scheme}://{Address(*each.getsockname()[:2])}" for each, scheme in bound.items())
     # Testcontainers and scripts wait for Confluent's words.
-    print(f"The {api.title} is at {urls} (Server started, listening for requests; Ctrl-C ends it)", flush=True)
-    serve(listeners, [service.close])
+    ready = f"The {api.title} is at {urls} (Server started, listening for requests; Ctrl-C ends it)"
+    serve(listeners, [service.close], announcement=ready)
 
 
 def properties_of(api: Api, options: argparse.Namespace, environ: Mapping[str, str]) -> dict[str, str]:

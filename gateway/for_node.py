@@ -19,12 +19,14 @@ import msgspec
 
 from client.addresses import parse_addresses
 from client.advice import advising_for
+from client.credentials.outgoing import OVER_SASL, read_file
 from config.services import APIS, CONSOLE, REGISTRY, REST
 from gateway.apis import api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
 from gateway.http.service import OnDemand, Service
 
 CHANNEL: Final = 0
+REGISTRY_URL: Final = "schema.registry.url"
 QUIET_S: Final = 300.0
 """A page that is open and in view asks every few seconds."""
 LOOK_S: Final = 5.0
@@ -45,47 +47,68 @@ class Order(msgspec.Struct):
     is_read_only: bool
     key: str
 
+    @property
+    def scheme(self) -> str:
+        return self.url.partition(":")[0]
+
 
 def main() -> int:
     orders = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[Order])
-    registry_url = next((order.url for order in orders if order.name == REGISTRY.name), "")
+    registry = next((order for order in orders if order.name == REGISTRY.name), None)
     listeners, services = [], []
     for order in orders:
         bound = socket.socket(fileno=order.descriptor)
         if order.name == CONSOLE:
-            service = OnDemand(partial(_console, order, registry_url))
+            service = OnDemand(partial(_console, order, registry))
             listeners.append(Listener(bound, service))
         else:
-            properties = _properties(order, registry_url)
-            scheme = order.url.partition(":")[0]
-            service = OnDemand(partial(api_of, APIS[order.name], properties, scheme, bound.getsockname()[:2]))
-            listeners.append(listening_with(bound, service, scheme, properties))
+            service = OnDemand(partial(_api, order, registry, bound.getsockname()[:2]))
+            listeners.append(listening_with(bound, service, order.scheme, order.properties))
         services.append(service)
     with advising_for(orders[0].client["bootstrap.servers"], None):
         serve(listeners, [service.close for service in services], until=partial(wait_for_end, services))
 
 
-def _console(order: Order, registry_url: str) -> Service:
+def _console(order: Order, registry: Order | None) -> Service:
+    from client.schemas.access import access_of
     from gateway.console.serving import console_of
 
-    return Service(
-        console_of(
-            parse_addresses(order.client["bootstrap.servers"]),
-            settings_without_login(order.client),
-            is_read_only=order.is_read_only,
-            key=order.key,
-            names=[order.host],
-        )
+    app = console_of(
+        parse_addresses(order.client["bootstrap.servers"]),
+        settings_without_login(order.client),
+        is_read_only=order.is_read_only,
+        key=order.key,
+        names=[order.host],
+        has_logins=order.client["security.protocol"] in OVER_SASL,
+        registry_url=registry.url if registry else "",
+        registry_access=access_of(_way_to(registry)),
     )
+    return Service(app)
 
 
-def _properties(order: Order, registry_url: str) -> dict[str, str]:
-    """Returns the properties of a service: those of its file, and below them the facts that the node knows."""
+def _api(order: Order, registry: Order | None, bound: tuple[str, int]) -> Service:
+    """The properties of its file stand above the facts that the node knows."""
     api = APIS[order.name]
     known = {f"{api.client}{key}": text for key, text in order.client.items()} | {"host.name": order.host}
-    if api is REST and registry_url:
-        known["schema.registry.url"] = registry_url
-    return known | order.properties
+    if api is REST and REGISTRY_URL not in order.properties:
+        known |= _way_to(registry)
+    return api_of(api, known | order.properties, order.scheme, bound)
+
+
+def _way_to(registry: Order | None) -> dict[str, str]:
+    """Returns the properties of a client of this process's registry. With https it trusts that one certificate."""
+    if registry is None:
+        return {}
+    way = {REGISTRY_URL: registry.url}
+    if registry.scheme == "https":
+        from client.credentials.stores import key_entry
+
+        key = key_entry(registry.properties, read_file)
+        assert key is not None  # The listener has it.
+        way["schema.registry.ssl.truststore.type"] = "PEM"
+        way["schema.registry.ssl.truststore.certificates"] = key.certificates[0]
+        way["schema.registry.ssl.endpoint.identification.algorithm"] = ""
+    return way
 
 
 def wait_for_end(

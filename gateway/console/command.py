@@ -56,10 +56,10 @@ def run(options: argparse.Namespace) -> int:
         registry_access=access,
     )
     here = Address(("127.0.0.1" if ip.version == 4 else "::1") if ip.is_unspecified else host, port)
-    print(f"The console is at http://{here}{key and f'/?access_key={key}'} (Ctrl-C ends it)", flush=True)
+    ready = f"The console is at http://{here}{key and f'/?access_key={key}'} (Ctrl-C ends it)"
     if not ip.is_loopback and not key:
         print("WARN Passwords reach the console in plain HTTP: put a proxy with TLS in front of it", file=sys.stderr)
-    serve([Listener(bound, app)])
+    serve([Listener(bound, app)], announcement=ready)
 
 
 def _password(file: str | None) -> str:

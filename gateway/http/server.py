@@ -70,9 +70,14 @@ def _bound(host: str, port: int) -> socket.socket:
 
 
 def serve(
-    listeners: Sequence[Listener], closings: Sequence[Callable[[], None]] = (), until: Callable[[], None] | None = None
+    listeners: Sequence[Listener],
+    closings: Sequence[Callable[[], None]] = (),
+    until: Callable[[], None] | None = None,
+    announcement: str = "",
 ) -> NoReturn:
-    """Serves until SIGINT or SIGTERM, or until `until` returns on its thread. Then it ends the process."""
+    """Serves until SIGINT or SIGTERM, or until `until` returns on its thread. Then it ends the process.
+
+    It prints the `announcement` once a signal ends it in good order."""
     servers = [Server(listener) for listener in listeners]
 
     def stop(*_: object) -> None:
@@ -89,6 +94,8 @@ def serve(
 
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, stop)
+    if announcement:
+        print(announcement, flush=True)
     if until is not None:
         threading.Thread(target=stop_in_time, daemon=True).start()
     uvloop.new_event_loop().run_until_complete(serve_all())
