@@ -104,7 +104,7 @@ _FORMS: dict[str, tuple[str, Callable[[Any], bool]]] = {
 class Linker:
     def __init__(self, document: Document, references: Mapping[str, Document], stored: bool) -> None:
         self._document = document
-        self._references = references
+        self._names = {other.top: name for name, other in references.items()}
         self._stored = stored
         self._nodes: dict[int, Node] = {}
         # Nodes are filled from a queue, because a chain of references can be longer than Python's stack.
@@ -230,7 +230,9 @@ class Linker:
         uri = joined(base.uri, name)
         if uri in base.document.by_uri:
             return base.document.by_uri[uri]
-        for candidate in (uri, name, joined(self._document.top.uri, name)):
+        top = self._document.top.uri
+        # A reference without an `$id` has its name as its base.
+        for candidate in (uri, name, joined(top, name), joined(joined(top, self._names.get(base, "")), name)):
             if candidate in self._named:
                 reference, resource = self._named[candidate]
                 self._imports[reference] = None
