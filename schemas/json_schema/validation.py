@@ -110,7 +110,7 @@ class _Validation:
             raise Misfit("is none of the values that the schema lists", value)
 
     def multiple_of(self, node: Node, factor: float, value: float, seen: Seen) -> None:
-        self._budget.spend(4)
+        self._budget.spend(4 + (int(value).bit_length() + int(factor).bit_length()) // 64 if is_number(value) else 1)
         if is_number(value) and exact(value) % exact(factor):
             raise Misfit(f"is not a multiple of {shown(factor)}", value)
 

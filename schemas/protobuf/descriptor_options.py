@@ -82,9 +82,7 @@ def _value(field: Any, value: Any) -> Value:
 def write_options(element: Any, options: list[Option]) -> None:
     """An option that does not fit its declaration is left out: it has no effect on the bytes of a value."""
     for option in options:
-        value = option.value
-        for step in reversed(option.path):
-            value = {step: value}
+        value = option.nested_value()
         meta = META_OPTIONS.get(element.options.DESCRIPTOR.name)
         if option.is_custom and option.name.removeprefix(".").removeprefix("confluent.") == meta:
             holder = _meta_holder()()

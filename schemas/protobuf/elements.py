@@ -37,6 +37,13 @@ class Option(NamedTuple):
     # `(name).path.to.field = value`
     path: tuple[str, ...] = ()
 
+    def nested_value(self) -> Value:
+        """The same as `(name) = {path: {to: {field: value}}}`."""
+        value = self.value
+        for step in reversed(self.path):
+            value = {f"[{step[1:-1]}]" if step.startswith("(") else step: value}
+        return value
+
 
 @dataclass(eq=False, slots=True)
 class Field:

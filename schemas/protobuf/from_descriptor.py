@@ -9,11 +9,10 @@ from google.protobuf import descriptor_pb2
 from google.protobuf.message import DecodeError
 
 from schemas.errors import InvalidSchema, shown
-from schemas.limits import checked_name
+from schemas.limits import MAX_VALUE_PARTS, checked_name
 from schemas.protobuf.descriptor_options import read_options
 from schemas.protobuf.elements import Block, Enum, Field, File, Message, Method, Ranges, Scope, Service
 from schemas.protobuf.parser import check_braces
-from schemas.protobuf.tokens import MAX_TOKENS
 from schemas.protobuf.wire import count_parts
 
 _FIELD: Any = descriptor_pb2.FieldDescriptorProto
@@ -22,7 +21,7 @@ _NAME = re.compile(r"[\w.-]+", re.ASCII)
 
 def from_descriptor(data: bytes) -> File:
     try:
-        count_parts(descriptor_pb2.FileDescriptorProto.DESCRIPTOR, data, MAX_TOKENS, "schema")
+        count_parts(descriptor_pb2.FileDescriptorProto.DESCRIPTOR, data, MAX_VALUE_PARTS, "schema")
         return _file(descriptor_pb2.FileDescriptorProto.FromString(data))
     except (DecodeError, UnicodeDecodeError):
         raise InvalidSchema("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None

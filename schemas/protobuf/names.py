@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from schemas.errors import InvalidSchema, MissingReference, shown
-from schemas.limits import check_definitions, checked_name
+from schemas.limits import Budget, check_definitions, checked_name
 from schemas.protobuf.elements import MAX_NUMBER, SCALARS, Enum, Field, File, Message, Scope, inside
 
-T = TypeVar("T")
+_MAX_STEPS = 300_000
 
 
 @dataclass(frozen=True, eq=False, slots=True)
@@ -40,15 +39,16 @@ class Unit:
     def type_of(self, name: str, scope: str) -> Declared | None:
         return self.used.get((scope, name))
 
-    def extension(self, name: str, scope: str) -> Declared | None:
-        return _search(name, scope, self._visible.extension) if self._visible else None
+    def extension(self, name: str, scope: str, budget: Budget) -> Declared | None:
+        return _search(name, scope, self._visible.extension, budget) if self._visible else None
 
     def link(self, visible: Visible) -> None:
         self._visible = visible
+        budget = search_budget()
         for scope, name, user in self._uses():
             if name in SCALARS or (scope, name) in self.used:
                 continue
-            if found := _search(name, scope, visible.type):
+            if found := _search(name, scope, visible.type, budget):
                 self.used[scope, name] = found
             elif not self._stored:
                 raise _unknown(name, user(), [each for each in self.imports() if not visible.has_file(each)])
@@ -141,10 +141,15 @@ class Visible:
         return next((unit.extensions[name] for unit in self._known(name).values() if name in unit.extensions), None)
 
 
-def _search(name: str, scope: str, find: Callable[[str], T | None]) -> T | None:
+def search_budget() -> Budget:
+    return Budget(_MAX_STEPS, f"The names and options take more than the limit of {_MAX_STEPS:,} steps to resolve.")
+
+
+def _search(name: str, scope: str, find: Callable[[str], Declared | None], budget: Budget) -> Declared | None:
     if name.startswith("."):
         return find(name[1:])
     while (found := find(inside(scope, name))) is None and scope:
+        budget.spend()
         scope = scope.rpartition(".")[0]
     return found
 

@@ -6,7 +6,7 @@ import re
 from decimal import ROUND_HALF_EVEN, Context, Decimal
 
 from schemas.protobuf.elements import Field, Message, Option, Value, Word
-from schemas.protobuf.names import Declared, Unit
+from schemas.protobuf.names import Unit, search_budget
 
 _OCTAL = re.compile(r"-?0[0-7]+")
 _HEXADECIMAL = re.compile(r"-?0[xX][0-9a-fA-F]+")
@@ -14,57 +14,59 @@ _DECIMAL = re.compile(r"-?\d+\.?\d*(?:[eE][-+]?\d{1,3})?")
 _CONTEXT = Context(prec=2_000, rounding=ROUND_HALF_EVEN)
 
 
-def normal_options(options: list[Option], unit: Unit, scope: str) -> list[Option]:
-    by_name: dict[str, list[Option]] = {}
-    for option in options:
-        declared = unit.extension(option.name, scope) if option.is_custom else None
-        if declared is None or not isinstance(declared.element, Field):
-            by_name.setdefault(option.name, []).append(option)
-            continue
-        value = option.value
-        for step in reversed(option.path):
-            value = {f"[{step[1:-1]}]" if step.startswith("(") else step: value}
-        same = by_name.setdefault(declared.name, [])
-        if same and declared.element.label != "repeated":
-            value = _merged(same.pop().value, value, declared.element, declared.unit, declared.name.rpartition(".")[0])
-        same.append(Option(declared.name, value, is_custom=True))
-    ordered = [option for name in sorted(by_name) for option in by_name[name]]
-    return [option._replace(value=_normal(option.value, unit, scope)) for option in ordered]
+class OptionNormalizer:
+    def __init__(self, unit: Unit) -> None:
+        self._unit = unit
+        self._budget = search_budget()
 
+    def normalized(self, options: list[Option], scope: str) -> list[Option]:
+        by_name: dict[str, list[Option]] = {}
+        for option in options:
+            declared = self._unit.extension(option.name, scope, self._budget) if option.is_custom else None
+            if declared is None or not isinstance(declared.element, Field):
+                by_name.setdefault(option.name, []).append(option)
+                continue
+            value = option.nested_value()
+            same = by_name.setdefault(declared.name, [])
+            if same and declared.element.label != "repeated":
+                home = declared.name.rpartition(".")[0]
+                value = self._merged(same.pop().value, value, declared.element, declared.unit, home)
+            same.append(Option(declared.name, value, is_custom=True))
+        ordered = [option for name in sorted(by_name) for option in by_name[name]]
+        return [option._replace(value=self._value(option.value, scope)) for option in ordered]
 
-def _merged(first: Value, second: Value, field: Field | None, unit: Unit, scope: str) -> Value:
-    if field is None or field.label == "repeated" or field.key_type:
-        values = [each for value in (first, second) for each in (value if isinstance(value, list) else [value])]
-        return list({repr(each): each for each in values}.values())
-    if not (isinstance(first, dict) and isinstance(second, dict)):
-        return second
-    owner = unit.type_of(field.type, scope)
-    merged = first | second
-    for key in first.keys() & second.keys():
-        home = (owner.unit, owner.name) if owner else (unit, scope)
-        merged[key] = _merged(first[key], second[key], _field_of(owner, key), *home)
-    return merged
+    def _merged(self, first: Value, second: Value, field: Field | None, unit: Unit, scope: str) -> Value:
+        if field is None or field.label == "repeated" or field.key_type:
+            values = [each for value in (first, second) for each in (value if isinstance(value, list) else [value])]
+            distinct = {repr(each): each for each in values}
+            self._budget.spend(len(values) + sum(map(len, distinct)) // 32)
+            return list(distinct.values())
+        if not (isinstance(first, dict) and isinstance(second, dict)):
+            return second
+        owner = unit.type_of(field.type, scope)
+        fields: dict[str, Field] = {}
+        if owner and isinstance(owner.element, Message):
+            fields, unit, scope = {each.name: each for each, _ in owner.element.all_fields()}, owner.unit, owner.name
+        merged = first | second
+        self._budget.spend((len(merged) + len(fields)) // 4)
+        for key in first.keys() & second.keys():
+            merged[key] = self._merged(first[key], second[key], fields.get(key), unit, scope)
+        return merged
 
-
-def _field_of(owner: Declared | None, name: str) -> Field | None:
-    fields = owner.element.all_fields() if owner and isinstance(owner.element, Message) else ()
-    return next((field for field, _ in fields if field.name == name), None)
-
-
-def _normal(value: Value, unit: Unit, scope: str, nested: bool = False) -> Value:
-    if isinstance(value, Word):
-        return Word(_normal_number(value.text))
-    if isinstance(value, list):
-        values = [_normal(each, unit, scope, nested=True) for each in value]
-        return values[0] if nested and len(values) == 1 else values
-    if isinstance(value, str):
-        return value
-    entries = {}
-    for key, each in value.items():
-        declared = unit.extension(key[1:-1], scope) if key.startswith("[") else None
-        if each != []:
-            entries[f"[{declared.name}]" if declared else key] = _normal(each, unit, scope, nested=True)
-    return dict(sorted(entries.items()))
+    def _value(self, value: Value, scope: str, nested: bool = False) -> Value:
+        if isinstance(value, Word):
+            return Word(_normal_number(value.text))
+        if isinstance(value, list):
+            values = [self._value(each, scope, nested=True) for each in value]
+            return values[0] if nested and len(values) == 1 else values
+        if isinstance(value, str):
+            return value
+        entries = {}
+        for key, each in value.items():
+            declared = self._unit.extension(key[1:-1], scope, self._budget) if key.startswith("[") else None
+            if each != []:
+                entries[f"[{declared.name}]" if declared else key] = self._value(each, scope, nested=True)
+        return dict(sorted(entries.items()))
 
 
 def _normal_number(text: str) -> str:

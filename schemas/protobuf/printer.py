@@ -23,7 +23,7 @@ from schemas.protobuf.elements import (
     inside,
 )
 from schemas.protobuf.names import Unit
-from schemas.protobuf.normal_options import normal_options
+from schemas.protobuf.normal_options import OptionNormalizer
 from schemas.protobuf.tokens import ESCAPES
 
 Style = Literal["plain", "normalized", "ignore_extensions"]
@@ -44,6 +44,7 @@ class _Printer:
     def __init__(self, unit: Unit, style: Style) -> None:
         self._unit = unit
         self._normalize = style == "normalized"
+        self._normalizer = OptionNormalizer(unit)
         self._with_extensions = style != "ignore_extensions"
 
     def file(self) -> str:
@@ -164,7 +165,7 @@ class _Printer:
         if not self._with_extensions:
             options = [each for each in options if not each.is_custom or each.name.startswith("confluent.")]
         if self._normalize and options:
-            options = normal_options(options, self._unit, scope)
+            options = self._normalizer.normalized(options, scope)
         return [_option(each) for each in options]
 
     def _statements(self, options: list[Option], scope: str) -> list[str]:

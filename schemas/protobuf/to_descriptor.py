@@ -90,8 +90,9 @@ class _Writer:
                 taken.add(proto.oneof_decl.add(name=name).name)
         _reserve(proto, message.reserved, 1, MAX_NUMBER)
         for ranges in message.extensions:
+            # Their options declare extensions to come, and have no effect on values.
             for first, last in _numbers(ranges, MAX_NUMBER):
-                write_options(proto.extension_range.add(start=first, end=last + 1), ranges.options[:100])
+                proto.extension_range.add(start=first, end=last + 1)
 
     def _field(self, proto: Any, messages: Any, field: Field, scope: str) -> None:
         proto.name, proto.number = field.name, field.number

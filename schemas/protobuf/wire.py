@@ -38,6 +38,11 @@ class Parts:
             )
         self.budget.spend(self._weights[descriptor.full_name])
 
+    def of_constant(self, enum: Any) -> int:
+        if enum.full_name not in self._weights:
+            self._weights[enum.full_name] = 1 + max(len(each.name) for each in enum.values) // CHARACTERS_A_PART
+        return self._weights[enum.full_name]
+
 
 def packed_type(any_: Any, url: str) -> Any:
     """The message that an Any names, or None."""
@@ -77,7 +82,8 @@ def _count(descriptor: Any, fields: Iterator[tuple[int, int, memoryview]], parts
         elif wire_type == _SIZED and descriptor.full_name == ANY:
             of_any[number] = body
         elif wire_type == _SIZED and field and field.type not in (field.TYPE_STRING, field.TYPE_BYTES):
-            parts.budget.spend(len(body) // {field.TYPE_DOUBLE: 8, field.TYPE_FLOAT: 4}.get(field.type, 1))
+            count = len(body) // {field.TYPE_DOUBLE: 8, field.TYPE_FLOAT: 4}.get(field.type, 1)
+            parts.budget.spend(count * parts.of_constant(field.enum_type) if field.enum_type else count)
     if len(of_any) > 1 and (packed := packed_type(descriptor, bytes(of_any.get(1, b"")).decode(errors="replace"))):
         _count(packed, _fields(of_any.get(2, memoryview(b""))), parts, depth + 1)
 

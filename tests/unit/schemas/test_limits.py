@@ -73,6 +73,16 @@ REFUSED: dict[str, tuple[Callable[[], object], str]] = {
         ).normalized(),
         "2,097,152 characters",
     ),
+    "an option in many parts": (
+        lambda: proto("".join(f'option (confluent.file_meta).tags = "{n}";' for n in range(2000))).normalized(),
+        "300,000 steps",
+    ),
+    "names in many scopes": (
+        lambda: proto(
+            f"package {'a.' * 200}a; message M {{ {''.join(f'M f{n} = {n} [(x) = 1];' for n in range(1, 2000))} }}"
+        ).normalized(),
+        "300,000 steps",
+    ),
     "a default without end": (lambda: avro(record(a=("R", {"default": {}}))), "200 levels"),
 }
 
