@@ -41,6 +41,7 @@ _ALLOWED_IF_LENIENT = frozenset(
         "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
     }
 )
+_LEAVES = frozenset({"string", "number", "boolean", "null", "const", "any", "nothing"})
 _CHANGED = "has {0} in {reader} and {1} in {writer}"
 _ADDED = "has {0} in {reader}, but not in {writer}"
 _OPEN = "is only in {reader}, and {writer} allows any value there because it is open (it lacks '{0}': false)"
@@ -72,6 +73,10 @@ class _Comparison:
     def _compare(self, reader: Shape | Node, writer: Shape | Node, step: Step | None = None) -> Faults:
         self._budget.spend()
         pair = (self._shapes.of(reader), self._shapes.of(writer))
+        if pair[0].kind in _LEAVES and pair[1].kind in _LEAVES:
+            # Thousands of constants make many pairs, and each is quicker compared than remembered.
+            found = yield from self._shapes_differ(*pair)
+            return [fault.under(step) for fault in found] if step else found
         if pair not in self._results:
             self._results[pair] = None
             found = yield from self._shapes_differ(*pair)
@@ -102,6 +107,7 @@ class _Comparison:
             case "not" if (yield self._compare(writer["not"], reader["not"])):
                 predicate = "excludes more by 'not' in {reader} than in {writer}"
                 faults = [Fault("NOT_TYPE_EXTENDED", predicate).under(Step("not"))]
+        self._budget.spend()
         return [*faults, *_bounds(reader, writer), *_constraints(reader, writer)]
 
     def _kinds_differ(self, reader: Shape, writer: Shape) -> Faults:

@@ -82,10 +82,17 @@ class Shapes:
             return parts[0]
         return Shape("allOf", node, branches=tuple(parts))
 
-    def _distinct(self, nodes: list[Node]) -> tuple[Node, ...]:
-        distinct: dict[str, Node] = {}
+    def _distinct(self, nodes: list[Node]) -> tuple[Shape | Node, ...]:
+        distinct: dict[str, tuple[Shape | Node, ...]] = {}
         for node in nodes:
             text = dump(node.source)
             self._budget.spend(1 + len(text) // 1024)
-            distinct.setdefault(text, node)
-        return tuple(distinct.values())
+            distinct.setdefault(text, self._as_branches(node))
+        return tuple(branch for branches in distinct.values() for branch in branches)
+
+    def _as_branches(self, node: Node) -> tuple[Shape | Node, ...]:
+        """From draft 2019-09 on, Confluent's registry takes the type and the enum of a branch for two branches."""
+        keywords = node.keywords
+        if node.resource.draft > 7 and "type" in keywords and ("enum" in keywords or "const" in keywords):
+            return self.of(node).branches or (node,)
+        return (node,)

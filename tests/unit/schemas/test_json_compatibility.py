@@ -61,6 +61,7 @@ def verdict(old: Any, new: Any, lenient: bool = False) -> str:
         ({"anyOf": [NUMBER, INTEGER]}, {"anyOf": [NUMBER, INTEGER | {"title": "t"}]}, ""),
         ({"anyOf": [INTEGER, NUMBER]}, {"anyOf": [NUMBER, INTEGER]}, ""),
         ({"allOf": [STRING]}, {"oneOf": [STRING]}, ""),
+        (STRING | {"enum": ["a"]} | DRAFT_2020, {"anyOf": [NULL, STRING | {"enum": ["a"]}]} | DRAFT_2020, ""),
         (tuple_of(False, NULL), tuple_of(False, NULL, STRING), ""),
         (tuple_of(False, NULL, STRING), tuple_of(False, NULL), "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL"),
         (tuple_of(INTEGER, NULL), tuple_of(INTEGER, NULL, NUMBER), ""),

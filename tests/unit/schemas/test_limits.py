@@ -98,9 +98,9 @@ def test_a_schema_beyond_a_limit_is_refused(case: str) -> None:
     "make",
     [
         lambda leaf: avro(avro_circle(1200, leaf)),
-        lambda leaf: json_schema(json_circle(1200, {"int": "integer"}.get(leaf, leaf))),
+        lambda leaf: json_schema(json_circle(1200, leaf.replace("int", "integer"))),
         lambda leaf: proto(
-            'import "a"; message M { T0 a = 1; }', {"a": proto(proto_circle(1200, {"int": "int32"}.get(leaf, leaf)))}
+            'import "a"; message M { T0 a = 1; }', {"a": proto(proto_circle(1200, leaf.replace("int", "int32")))}
         ),
     ],
     ids=["AVRO", "JSON", "PROTOBUF"],
