@@ -89,8 +89,11 @@ def _console(order: Order, registry: Order | None) -> Service:
 def _api(order: Order, registry: Order | None, bound: tuple[str, int]) -> Service:
     """The properties of its file stand above the facts that the node knows."""
     api = APIS[order.name]
-    known = {f"{api.client}{key}": text for key, text in order.client.items()} | {"host.name": order.host}
-    if api is REST and REGISTRY_URL not in order.properties:
+    known = {f"{api.client}{key}": text for key, text in order.client.items()}
+    # A proxy without a name gives consumers the address that they used, which works outside a container too.
+    if api is not REST:
+        known["host.name"] = order.host
+    elif REGISTRY_URL not in order.properties:
         known |= _way_to(registry)
     return api_of(api, known | order.properties, order.scheme, bound)
 

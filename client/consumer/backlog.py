@@ -7,6 +7,7 @@ FetchBuffer, FetchCollector.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Mapping
 from typing import Final, Generic, TypeVar
 
@@ -23,6 +24,21 @@ RECORDS_MAX: Final = 10_000
 """A look has no more records than this, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
 """Headers and aborted records are in no look. A look still ends once it holds back so much of them."""
+
+
+class Room:
+    """Limits the fetched bytes that several consumers keep together between their looks. Any thread may use it."""
+
+    def __init__(self, size: int) -> None:
+        self._left = size
+        self._lock = threading.Lock()
+
+    def exchange(self, held: int, wanted: int) -> int:
+        """Takes back `held` bytes. Returns `wanted` if there is room for them, else 0."""
+        with self._lock:
+            granted = wanted if wanted <= self._left + held else 0
+            self._left += held - granted
+        return granted
 
 
 class _Place:
@@ -73,10 +89,12 @@ class Look(Generic[T]):
 
 
 class Backlog:
-    def __init__(self, reader: Reader, reset: int | None) -> None:
+    def __init__(self, reader: Reader, reset: int | None, room: Room) -> None:
         """A partition whose position has left the log goes on at `reset`: EARLIEST or LATEST. With None it fails."""
         self._reader = reader
         self._reset = reset
+        self._room = room
+        self._held_bytes = 0
         self._places: dict[TopicPartition, _Place] = {}
         """The partitions that were served last come last."""
 
@@ -92,6 +110,8 @@ class Backlog:
     def drop(self, partition: TopicPartition) -> None:
         self._reader.drop(partition)
         del self._places[partition]
+        if not self._places:
+            self.settle()
 
     def begin(self, look: Look[T]) -> None:
         """Fills a look with the records that are here."""
@@ -125,6 +145,16 @@ class Backlog:
                 place.offset = offset
                 place.fetched = [each for each in place.fetched if not _ends_by(each, offset)]
                 self._places[partition] = self._places.pop(partition)
+        self.settle()
+
+    def settle(self) -> None:
+        """Forgets the fetched records if there is no room to keep them. The next look fetches them again."""
+        size = sum(len(each.data) for place in self._places.values() for each in place.fetched)
+        self._held_bytes = self._room.exchange(self._held_bytes, size)
+        for partition, place in self._places.items():
+            if place.fetched and not self._held_bytes:
+                place.fetched = []
+                self._pause(partition, place)
 
     def _show(self, look: Look[T], place: _Place, fetched: Fetched) -> bool:
         """Returns whether later records of the partition may follow in this look."""

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from client.addresses import Address
 from client.client import Client
-from client.consumer.backlog import Backlog, Look
+from client.consumer.backlog import Backlog, Look, Room
 from client.consumer.subscription import Subscription
 from client.errors import ClientError, Refused, Unreachable
 from client.groups import CONSUMER, Position, commit, committed
@@ -28,7 +28,7 @@ from protocol.records.record import Record
 
 T = TypeVar("T")
 
-FETCH_BYTES: Final = 512 << 10
+FETCH_BYTES: Final = 256 << 10
 """From each broker at a time. A larger batch still comes whole."""
 FETCH_WAIT_MS: Final = 250
 QUIET_S: Final = 0.05
@@ -69,6 +69,7 @@ class Consumer:
         addresses: Sequence[Address],
         of_client: Settings,
         settings: ConsumerSettings,
+        room: Room,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._client = client = Client(addresses, of_client)
@@ -77,7 +78,7 @@ class Consumer:
         self._clock = clock
         how = How(FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed)
         self._reader = Reader(client, how, self._hear, clock)
-        self._backlog = Backlog(self._reader, _PLACES[settings.auto_offset_reset])
+        self._backlog = Backlog(self._reader, _PLACES[settings.auto_offset_reset], room)
         self._membership = self._new_membership()
         self._subscription: Subscription | None = None
         self._must_join = False
@@ -155,6 +156,7 @@ class Consumer:
             look = Look(convert, max_bytes)
             if self.trouble is None or isinstance(self.trouble, Unreachable):
                 self._fill(look, deadline, min_bytes)
+                self._backlog.settle()
             if look.items or look.is_full:
                 return look
             if failure := look.failure or self.trouble or self._long_silence():

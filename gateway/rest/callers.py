@@ -15,6 +15,7 @@ from client.producer import NewRecord, Outcome, Producer
 from client.schemas.access import access_of
 from client.schemas.cache import Cache
 from client.schemas.registry import Registry
+from client.settings import Settings
 from gateway.http.api import ApiError, Request, decoded
 from gateway.http.clients import Clients
 from gateway.http.logins import Logins, Visitor
@@ -29,10 +30,7 @@ T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
 """So many logins keep their producers and cached schemas. Others start again at their next request."""
-CLUSTER_S: Final = 20.0
-"""A request waits so long for the cluster."""
-CONTACT_S: Final = 10.0
-REGISTRY_S: Final = 10.0
+REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
 """The name of all visitors whose token names no subject."""
@@ -102,12 +100,7 @@ class Call(NamedTuple):
 class Callers:
     def __init__(self, surroundings: Surroundings, settings: ProxySettings) -> None:
         """Raises ClientError for bad properties."""
-        own = surroundings.settings
-        own = own._replace(
-            request_timeout_s=min(own.request_timeout_s, CLUSTER_S),
-            api_timeout_s=min(own.api_timeout_s, CLUSTER_S),
-            contact_timeout_s=min(own.contact_timeout_s, CONTACT_S),
-        )
+        own = _impatient(surroundings.settings, settings.cluster_timeout_ms / 1000)
         self._settings = settings
         self._url = surroundings.url
         self._is_url_fixed = any(surroundings.properties.get(key, "").strip() for key in ADVERTISING)
@@ -161,3 +154,11 @@ class Callers:
             subjects = None if url is None else Subjects(Registry(url, access, REGISTRY_S))
             kept = self._kept.put(key, _Kept(deque(), subjects))
         return kept
+
+
+def _impatient(settings: Settings, timeout_s: float) -> Settings:
+    return settings._replace(
+        request_timeout_s=min(settings.request_timeout_s, timeout_s),
+        api_timeout_s=timeout_s,
+        contact_timeout_s=timeout_s,
+    )

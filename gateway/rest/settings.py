@@ -26,6 +26,7 @@ ISOLATIONS: Final = {"read_uncommitted": False, "read_committed": True}
 
 class ProxySettings(NamedTuple):
     instance_timeout_ms: int = 300_000
+    cluster_timeout_ms: int = 20_000
     instances_max: int = 200
     request_timeout_ms: int = 1000
     request_max_bytes: int = 1 << 20
@@ -42,6 +43,7 @@ class ProxySettings(NamedTuple):
 
 _NUMBERS: Final = {
     "consumer.instance.timeout.ms": ("instance_timeout_ms", 1),
+    "client.default.api.timeout.ms": ("cluster_timeout_ms", 1),
     "consumer.instances.max": ("instances_max", 0),
     "consumer.request.timeout.ms": ("request_timeout_ms", 0),
     "consumer.request.max.bytes": ("request_max_bytes", 1),

@@ -170,13 +170,11 @@ def proxy_of_node(directory: Path) -> Iterator[Proxy]:
 
 
 @contextmanager
-def proxy_here(
-    bootstrap: str, properties: Mapping[str, str], settings: Settings | None = None
-) -> Iterator[tuple[Proxy, Service]]:
+def proxy_here(bootstrap: str, properties: Mapping[str, str]) -> Iterator[tuple[Proxy, Service]]:
     """A proxy on a thread of this process."""
     bound = listen("127.0.0.1", 0)
     proxy = Proxy(bound.getsockname()[1], bootstrap)
-    service = rest_proxy_of(Surroundings(parse_addresses(bootstrap), settings or Settings(), proxy.url, properties))
+    service = rest_proxy_of(Surroundings(parse_addresses(bootstrap), Settings(), proxy.url, properties))
     server = Server(Listener(bound, service.app))
     thread = threading.Thread(target=server.run, args=([bound],))
     thread.start()
@@ -196,7 +194,8 @@ def apis_of(
     rest, registry = free_ports(2)
     proxy = Proxy(rest, bootstrap, f"http://127.0.0.1:{registry}")
     (folder / "registry.properties").write_text("\n".join(of_registry))
-    (folder / "rest.properties").write_text("\n".join([*of_proxy, f"schema.registry.url={proxy.registry_url}"]))
+    usual = [f"schema.registry.url={proxy.registry_url}", f"client.default.api.timeout.ms={DEADLINE_S * 1000}"]
+    (folder / "rest.properties").write_text("\n".join([*of_proxy, *usual]))
     with ExitStack() as processes:
         for name, port in (("registry", registry), ("rest", rest)):
             processes.enter_context(started(f"{name} {folder / name}.properties -b {bootstrap} --port {port}"))

@@ -47,6 +47,17 @@ def test_the_life_of_a_consumer(proxy: Proxy, unique: Unique) -> None:
     assert [proxy.ask("GET", f"{url}/records").error, proxy.ask("DELETE", url).error] == [(404, 40403)] * 2
 
 
+def test_the_address_of_a_consumer_is_the_one_that_its_caller_used_unless_one_is_set(proxy: Proxy) -> None:
+    def address(asked: Proxy) -> str:
+        with closing(asked.connect()) as connection:
+            connection.request("POST", "/consumers/g", b'{"name": "far"}', {"host": "localhost:1"})
+            return str(json.load(connection.getresponse())["base_uri"]).removesuffix("/consumers/g/instances/far")
+
+    assert address(proxy) == "http://localhost:1"
+    with proxy_here(proxy.bootstrap, {"host.name": "127.0.0.1"}) as (here, _):
+        assert address(here) == here.url
+
+
 @pytest.mark.parametrize(
     "wish", [{"format": "xml"}, {"auto.offset.reset": "middle"}, {"auto.commit.enable": "no"}, {"name": "n" * 1001}]
 )
@@ -192,6 +203,16 @@ def test_a_backlog_of_many_fetches_comes_once_and_in_order(proxy: Proxy, unique:
         (each.partition, each.offset, each.value) for each in landed.values()
     )
     consumer.delete()
+
+
+def test_records_that_cannot_be_kept_are_fetched_again(
+    proxy: Proxy, unique: Unique, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.rest.v2.consumers.KEPT_BYTES_MAX", 0)
+    topic = proxy.topic(unique("t"))
+    proxy.write(topic, 1, 2, 3)
+    with proxy_here(proxy.bootstrap, {}) as (here, _):
+        assert here.consumer(unique("g"), topic).values(3, "max_bytes=1") == [1, 2, 3]
 
 
 def test_members_share_partitions_and_hand_them_over_at_their_positions(proxy: Proxy, unique: Unique) -> None:

@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from client.settings import Settings
 from gateway.rest.formats import V2, content_type_of
 from gateway.rest.v2.produce import RECORDS_MAX
 from tests.rest.proxy import DEADLINE_S, Proxy, b64, proxy_here
@@ -187,7 +186,7 @@ def test_a_stream_that_cannot_begin(proxy: Proxy) -> None:
 
 def test_a_cluster_that_is_down_is_named() -> None:
     bootstrap = f"127.0.0.1:{free_ports(1)[0]}"
-    with proxy_here(bootstrap, {}, Settings(api_timeout_s=0.1)) as (proxy, _):
+    with proxy_here(bootstrap, {"client.default.api.timeout.ms": "100"}) as (proxy, _):
         for answer in (proxy.ask("GET", "/v3/clusters"), proxy.produce("t", "json", {"value": 1})):
             assert answer.error == (500, 50003)
             assert bootstrap in answer.json["message"]

@@ -13,6 +13,7 @@ from urllib.parse import quote
 import msgspec
 
 from client.addresses import Address
+from client.consumer.backlog import Room
 from client.consumer.consumer import Consumer, ConsumerSettings
 from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST
@@ -31,6 +32,8 @@ from protocol.topic_names import topic_name_problem
 
 NAME_CHARACTERS_MAX: Final = 1000
 METADATA_CHARACTERS_MAX: Final = 8000
+KEPT_BYTES_MAX: Final = 12 << 20
+"""All consumers together keep so much of fetched records between requests."""
 LISTED_MAX: Final = 10_000
 Listed = msgspec.Meta(max_length=LISTED_MAX)
 
@@ -91,6 +94,7 @@ class ConsumerCalls:
         self.instances = Instances(settings)
         self._callers = callers
         self._addresses = addresses
+        self._room = Room(KEPT_BYTES_MAX)
         self._settings = settings
 
     def table(self) -> list[tuple[str, str, Handler]]:
@@ -130,7 +134,7 @@ class ConsumerCalls:
         if reading.format in SCHEMA_TYPES:
             _ = caller.subjects  # It refuses if there is no registry.
         of_client = caller.visitor.settings._replace(client_id=name.instance)
-        self.instances.create(name, Consumer(self._addresses, of_client, settings), reading)
+        self.instances.create(name, Consumer(self._addresses, of_client, settings, self._room), reading)
         path = f"/consumers/{quote(name.group, safe='')}/instances/{quote(name.instance, safe='')}"
         return {"instance_id": name.instance, "base_uri": self._callers.base_url(request) + path}
 
