@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 import random
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
-from broker.environment.environment import SystemClock
+from broker.environment.environment import SystemClock, ThreadExecutor
 from broker.network.server.connection import Connection
 from broker.security.authorizer import Authorizer
 from protocol.acls import Operation, PatternType, Permission, ResourceType
@@ -204,6 +204,15 @@ class Twin:
             yield authorizer.allowed, authorizer.denied
 
 
+def _run_in_next_turn(_: ThreadExecutor, function: Callable[..., Any], *arguments: object) -> asyncio.Future[Any]:
+    """Stands in for the threads of a node, which would end in another order each time."""
+
+    async def run() -> Any:
+        return function(*arguments)
+
+    return asyncio.ensure_future(run())
+
+
 @asynccontextmanager
 async def twins(
     directory: Path, patch: pytest.MonkeyPatch, time: Time, *, is_secured: bool
@@ -212,6 +221,7 @@ async def twins(
     # Before the nodes are made: some of their parts keep the function.
     patch.setattr(SystemClock, "monotonic", time.monotonic)
     patch.setattr(SystemClock, "wall_ms", lambda _: NOW_MS)
+    patch.setattr(ThreadExecutor, "run", _run_in_next_turn)
     patch.setattr(os, "fsync", lambda _: None)
     patch.setattr(files, "sync_data", lambda _: None)
     async with AsyncExitStack() as stack:
