@@ -22,7 +22,7 @@ Resource = DescribeAclsResponse.DescribeAclsResource
 
 Pattern: TypeAlias = tuple[int, str, int]
 
-LOOKED_AT_AT_ONCE: Final = 5000
+LOOKED_AT_AT_ONCE: Final = 1000
 
 
 def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
