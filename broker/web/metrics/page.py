@@ -12,7 +12,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from itertools import accumulate
-from operator import concat
+from operator import add
 from typing import Final, TypeVar
 
 from broker.environment.counters import BOUNDS_S, Durations
@@ -140,7 +140,7 @@ class Columns:
             return
         for family, column in zip(self._families, zip(*self._rows, strict=True), strict=True):
             texts = {value: f" {value:d}\n" for value in set(column)}
-            family.lines += map(concat, self._labels, map(texts.__getitem__, column))
+            family.lines += map(add, self._labels, map(texts.__getitem__, column))
             family.fold()
         self._labels.clear()
         self._rows.clear()
