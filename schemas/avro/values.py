@@ -146,6 +146,9 @@ class _Encoder:
             bare.sort(key=lambda attempt: union.members[attempt[0]].kind != "double")
         elif isinstance(value, int):
             bare.sort(key=lambda attempt: union.members[attempt[0]].kind in _FLOATS)
+        elif isinstance(value, dict):
+            # A record that needs its defaults would add fields that another branch does without.
+            bare.sort(key=lambda attempt: len(union.members[attempt[0]].fields) > len(value))
         tagged = _tagged(union, value)
         start = len(self.out)
         misfits = []

@@ -89,6 +89,9 @@ class AvroDraw:
         return node
 
     def _changed_field(self, node: dict[str, Any]) -> dict[str, Any]:
+        if node["name"] == "next":
+            # Without its null, a recursive record has no value.
+            return node
         changed = {"name": node["name"], "type": self.changed(node["type"])}
         if self._random.random() < 0.1:
             changed |= {"name": node["name"].upper(), "aliases": [node["name"]]}

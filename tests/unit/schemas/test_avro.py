@@ -183,6 +183,7 @@ def test_a_sentence_names_the_changed_field_inside_an_optional_record() -> None:
         (["null", "string"], None, None, b"\x00"),
         (["null", record("p.R", a="int")], {"a": 1}, {"p.R": {"a": 1}}, b"\x02\x02"),
         ([record("A", a="int"), record("B", b="int")], {"b": 1}, {"B": {"b": 1}}, b"\x02\x02"),
+        ([record("A", a=("int", {"default": 0})), record("B")], {}, {"B": {}}, b"\x02"),
         (["int", "long"], 2**31, {"long": 2**31}, b"\x02\x80\x80\x80\x80\x10"),
         (["float", "double"], 0.1, {"double": 0.1}, b"\x02\x9a\x99\x99\x99\x99\x99\xb9?"),
         ("float", 0.1, 0.1, b"\xcd\xcc\xcc="),
