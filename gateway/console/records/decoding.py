@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-from operator import itemgetter
-from typing import Final
-
 import msgspec
 
 from client.errors import ClientError
 from client.schemas.serde import Serde
-from client.schemas.wire import MAGIC, schema_id_in
-from protocol.records.batch import RecordBatch
+from client.schemas.wire import schema_id_in
 from protocol.records.record import Record
-from protocol.records.walk import decode_records
-
-_KEY: Final = itemgetter(2)
-_VALUE: Final = itemgetter(3)
 
 
 class Json(bytes):
@@ -59,9 +51,3 @@ class Decoding:
             return data
         json.schema_id, json.schema_type, json.stored = found.schema_id, found.schema_type, data
         return json
-
-
-def may_have_schemas(payload: bytes, batch: RecordBatch) -> bool:
-    """Tells whether a key or a value among the encoded records of a batch begins with the magic byte."""
-    records = decode_records(payload, batch.records_count)
-    return any(min(filter(None, map(part, records)), default=b"").startswith(MAGIC) for part in (_VALUE, _KEY))

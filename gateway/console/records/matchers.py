@@ -9,6 +9,7 @@ import math
 import operator
 import re
 from collections.abc import Callable
+from itertools import takewhile
 from typing import Any, Final, Protocol
 
 import msgspec
@@ -25,6 +26,8 @@ _ORDERS: Final[dict[str, Callable[[float, float], bool]]] = {
     ">": operator.gt,
     ">=": operator.ge,
 }
+_NUMBERS: Final = (int, float)
+DEPTH_MAX: Final = 8
 _PIECE: Final = re.compile(
     r"(?P<place>[$^]|\\[bBAz])|\\Q.*?(?:\\E|\Z)|\\[pP]\{[^}]*\}|\\.|\[\^?+\]?+(?:\[:\^?[a-z]+:\]|\\.|[^\]])*+\]",
     re.DOTALL,
@@ -117,28 +120,43 @@ class Field:
             raise ClientError(f"{wanted!r} is no number, and {self._sign} compares numbers")
         is_literal = self._sign in ("=", "==") and self._number is None
         needed = [self._wanted] * is_literal + [name for name in self._path if not name.isdecimal()][-1:]
+        self._decode, self._pick, self._rest = _picking(self._path)
+        self._order = _ORDERS.get(self._sign)
         self._needed = [each.encode() for each in needed if _is_plain(each)]
 
     def may_be_in(self, payload: bytes) -> bool:
         return all(each in payload for each in self._needed)
 
     def matches(self, data: bytes) -> bool:
-        if data[:1] not in b"{[ \t\r\n":
+        if not data or data[0] not in b"{[ \t\r\n":
             return False
         try:
-            found = _at(msgspec.json.decode(data), self._path)
+            found = self._pick(self._decode(data))
+            if self._rest:
+                found = _at(found, self._rest)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, LookupError):
             return False
-        if self._sign in _ORDERS:
-            return type(found) in (int, float) and self._number is not None and _ORDERS[self._sign](found, self._number)
+        if self._order is not None:
+            return type(found) in _NUMBERS and self._number is not None and self._order(found, self._number)
         return self._equals(found) != (self._sign == "!=")
 
     def _equals(self, found: Any) -> bool:
         if isinstance(found, str):
             return found == self._wanted
-        if type(found) in (int, float):
+        if type(found) in _NUMBERS:
             return bool(found == self._number)
         return msgspec.json.encode(found).decode() == self._wanted
+
+
+def _picking(path: list[str]) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], list[str]]:
+    """Returns a decoder that skips all fields beside the path's first names, a function that takes the value of these
+    from its result, and the rest of the path."""
+    names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), path[:DEPTH_MAX]))
+    kind: Any = Any
+    for name in reversed(names):
+        kind = msgspec.defstruct("Step", [("on", kind)], rename={"on": name}, gc=False)
+    pick = operator.attrgetter(".".join(["on"] * len(names))) if names else lambda value: value
+    return msgspec.json.Decoder(kind).decode, pick, path[len(names) :]
 
 
 def _number(text: str) -> float | None:

@@ -1,19 +1,27 @@
-"""Finds the records of a batch that a search wants. Keys and values with a schema are searched as their JSON."""
+"""Finds the records of a batch that a search wants. Keys and values with a schema are searched as their JSON.
+
+Nearly all batches have no match. They are ruled out as cheaply as possible: by their bytes, then by their columns.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
-from gateway.console.records.decoding import Decoding, may_have_schemas
+from client.schemas.wire import MAGIC
+from gateway.console.records.decoding import Decoding
 from gateway.console.records.matchers import Expression, Field, Matcher, text_matcher
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
-from protocol.records.record import Record
+from protocol.records.record import Header, RawRecord, Record
+from protocol.records.walk import decode_records
 
 TEXT_MAX: Final = 1000
-PARTS: Final = ("key", "value", "headers")
+PARTS: Final = ("value", "key", "headers")
 _MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": Expression, "field": Field}
+_COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
 
 
 class Search(NamedTuple):
@@ -24,35 +32,46 @@ class Search(NamedTuple):
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
         """Returns the records that fit, from the offset `start` to below `end`."""
-        if self.matcher is not None and not self._may_be_in(self.matcher, batch):
+        matcher = self.matcher
+        if matcher is not None and batch.magic == CURRENT_MAGIC and not self._may_be_in(matcher, batch):
             return ()
         records: Iterable[Record] = (each for each in batch.records() if start <= each.offset < end)
         if self.decoding is not None:
             records = map(self.decoding.decoded, records)
-        return records if self.matcher is None else self._fitting(self.matcher.matches, records)
+        if matcher is None:
+            return records
+        return (each for each in records if self._has_match(matcher, [(0, 0, each.key, each.value, each.headers)]))
 
     def _may_be_in(self, matcher: Matcher, batch: RecordBatch) -> bool:
-        if batch.magic < CURRENT_MAGIC:
-            return True
         payload = bytes(batch.payload())
-        return matcher.may_be_in(payload) or (self.decoding is not None and may_have_schemas(payload, batch))
+        is_possible = matcher.may_be_in(payload)
+        if not is_possible and self.decoding is None:
+            return False
+        records = decode_records(payload, max(batch.records_count, 0))
+        if self.decoding is not None and _may_have_schemas(records):
+            return True
+        return is_possible and self._has_match(matcher, records)
 
-    def _fitting(self, matches: Callable[[bytes], bool], records: Iterable[Record]) -> Iterator[Record]:
-        in_key, in_value, in_headers = (each in self.parts for each in PARTS)
-        for each in records:
-            if (
-                (in_value and each.value is not None and matches(each.value))
-                or (in_key and each.key is not None and matches(each.key))
-                or (in_headers and each.headers and any(map(matches, _of_headers(each))))
-            ):
-                yield each
+    def _has_match(self, matcher: Matcher, records: Sequence[RawRecord]) -> bool:
+        for part in self.parts:
+            column = list(map(_COLUMNS[part], records))
+            if part == "headers":
+                column = list(_of_headers(chain.from_iterable(column)))
+            if any(map(matcher.matches, [each for each in column if each is not None])):
+                return True
+        return False
 
 
-def _of_headers(record: Record) -> Iterator[bytes]:
-    for name, value in record.headers:
+def _may_have_schemas(records: Sequence[RawRecord]) -> bool:
+    """The magic byte is the smallest, so the smallest key or value has it if any has."""
+    smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
+    return any(each.startswith(MAGIC) for each in smallest)
+
+
+def _of_headers(headers: Iterable[Header]) -> Iterator[bytes | None]:
+    for name, value in headers:
         yield name.encode(errors="surrogateescape")
-        if value is not None:
-            yield value
+        yield value
 
 
 def search_of(text: str, by: str = "", part: str = "") -> Search:

@@ -6,6 +6,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
+from client.errors import Refused
 from client.groups import DEAD, Member, describe_group
 from client.lag import Reach, whole_reach_of
 from commands.clusters.choices import unknown
@@ -15,6 +16,7 @@ from commands.diagnosis.rates import GroupLag
 from gateway.console.asked import Asked
 from gateway.console.charts import chart, count_of
 from gateway.console.views.lists import Columns, listed
+from protocol.errors import ErrorCode
 from protocol.ids import by_topic
 
 MEMBERS_MAX: Final = 1000
@@ -44,12 +46,18 @@ def all_groups(asked: Asked) -> Mapping[str, Any]:
 
 def one_group(asked: Asked) -> Mapping[str, Any]:
     name, scene = asked.fields["id"], asked.scene
-    group = describe_group(asked.client, name)
+    try:
+        group = describe_group(asked.client, name)
+    except Refused as error:
+        if error.code != ErrorCode.INVALID_GROUP_ID or name not in scene.look.states:
+            raise
+        return {"name": name, "group": None, "state": scene.look.states[name], "why": str(error)}
     if group.state == DEAD:
         raise unknown(name, scene.look.states, "group")
     reach = sorted(whole_reach_of(asked.client, group), key=lambda each: each.partition)
     return {
         "scene": scene,
+        "name": name,
         "group": group,
         "found": listed(reach, _REACH, "name", asked.fields),
         "lag": sum(each.lag or 0 for each in reach),
@@ -61,7 +69,7 @@ def one_group(asked: Asked) -> Mapping[str, Any]:
 
 
 def _assignment(member: Member) -> list[tuple[str, list[int]]]:
-    return list(by_topic(sorted(member.assignment)).items())
+    return list(by_topic(member.assignment).items())
 
 
 def explanation(asked: Asked) -> Mapping[str, Any]:
