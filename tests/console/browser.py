@@ -23,8 +23,12 @@ FLAGS: Final = (
 )
 DEADLINE_MS: Final = 60_000
 PHONE: Final[dict[str, Any]] = {"viewport": {"width": 375, "height": 740}, "is_mobile": True, "has_touch": True}
-_AXE: Final = """async (options) => (await axe.run(document, { resultTypes: ["violations"], ...options })).violations
-    .flatMap((each) => each.nodes.map((node) => `${each.id}: ${node.html.slice(0, 200)} ${node.failureSummary}`))"""
+_AXE: Final = """async () => {
+    const options = { resultTypes: ["violations"], preload: false };
+    const { violations } = await axe.run({ exclude: "tbody tr:nth-child(n + 13)" }, options);
+    return violations.flatMap(({ id, nodes }) => nodes.map((each) => `${id}: ${each.html} ${each.failureSummary}`));
+}"""
+"""All its rules. The further rows of a table are like the first twelve, and would take most of the time."""
 
 
 @contextmanager
@@ -62,7 +66,7 @@ def tab(browser: Browser, address: str, **options: Any) -> Iterator[Page]:
         page.on("dialog", refuse)
         page.on("request", note)
         yield page
-    assert complaints == []
+    assert complaints == [], complaints
 
 
 def visit(page: Page, address: str, status: int = 200) -> str:
@@ -78,20 +82,8 @@ def faults(page: Page) -> list[str]:
     """Returns all that axe finds in the page as it is now, and whether the page is wider than the screen."""
     if not page.evaluate("'axe' in window"):
         page.evaluate(AXE_SCRIPT)
-    found: list[str] = page.evaluate(_AXE, {"preload": False})
+    found: list[str] = page.evaluate(_AXE)
     return [f"{page.url}: {each}" for each in found] + _overflow(page)
-
-
-def faults_elsewhere(page: Page) -> list[str]:
-    """Returns the faults of the page in the dark, on a wide screen and on that of a phone."""
-    usual = page.viewport_size
-    assert usual is not None
-    page.emulate_media(color_scheme="dark")
-    found = faults(page)
-    page.set_viewport_size(PHONE["viewport"])
-    found += faults(page)
-    page.set_viewport_size(usual)
-    return found
 
 
 def log_in(page: Page, password: str, user: str | None = None) -> None:

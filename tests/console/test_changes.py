@@ -84,7 +84,7 @@ def test_a_record_is_written_where_producers_put_its_key(served: Served) -> None
 
 
 def test_a_record_that_is_sent_again_keeps_its_bytes(served: Served) -> None:
-    create(served, "dead-letters", partitions="1")
+    create(served, "dead-letters", partitions="1", settings="retention.ms=-1")
     create(served, "second-try", partitions="1")
     headers: list[Header] = [("attempt", b"\0\0\0\1"), ("a=b", None), ("trace", b"1\n2"), ("plain", b" x ")]
     pairs = ((b"k", None), (b"", b""), (None, b"\nline\r\nend\n"), (b"\xff", b"\0\1"), (b"a\nb", "\n<ü>\t".encode()))
@@ -217,7 +217,7 @@ def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
 
 
 def test_only_the_transaction_that_hangs_is_aborted_past_its_coordinator(served: Served) -> None:
-    create(served, "ledger", partitions="1")
+    create(served, "ledger", partitions="1", settings="retention.ms=-1")
     producer = Producer({"bootstrap.servers": served.bootstrap, "transactional.id": "at work"})
     producer.init_transactions(60)
     producer.begin_transaction()

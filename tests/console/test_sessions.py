@@ -113,7 +113,7 @@ def test_the_registry_gets_the_visitors_login_and_never_the_consoles(
 def test_only_a_record_with_the_magic_byte_wakes_the_registry(served: Served, registry: RefusingRegistry) -> None:
     app = console_of(parse_addresses(served.bootstrap), Settings(), registry_url=registry.url)
     with served.connect() as client:
-        shop.create(client, NewTopic("mixed", 1))
+        shop.create(client, NewTopic("mixed", 1, configs={"retention.ms": "-1"}))
         write_record(client, TopicPartition("mixed", 0), Record(0, 1, (7).to_bytes(8), b"text"))
         for each in ("/", "/topics", *(f"/topics/mixed{tab}" for tab in ("", "?q=x", "/produce", "/records/0/0"))):
             assert ask(app, each).status == 200
