@@ -253,7 +253,7 @@ def _asked_leaders(client: Client, topic: str) -> dict[int, int | None]:
 def _new_identity(client: Client, topic: str) -> tuple[int, int]:
     response = client.ask(InitProducerIdRequest(transactional_id=None), InitProducerIdResponse, newest=4)
     code = response.error_code
-    # Every user gets an id who may write to any topic, so that is the missing right.
+    # The right to write to any topic is enough for an id, so that is the missing right.
     is_refused = code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     check(ErrorCode.TOPIC_AUTHORIZATION_FAILED if is_refused else code, operation="write", topic=topic)
     return response.producer_id, response.producer_epoch

@@ -34,8 +34,15 @@ MISSES_FREE: Final = 20
 """A source may name so many unknown ids at once. It regains one each MISS_S."""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
+
+
+class _Fraction(Decimal):
+    def __repr__(self) -> str:
+        return str(self)  # Errors show it as the user wrote it.
+
+
 _PLAIN: Final = msgspec.json.Decoder()
-_EXACT: Final = msgspec.json.Decoder(float_hook=Decimal)
+_EXACT: Final = msgspec.json.Decoder(float_hook=_Fraction)
 
 
 class Decoded(NamedTuple):

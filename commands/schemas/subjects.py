@@ -84,4 +84,5 @@ def naming(file: str) -> Iterator[None]:
     except RegistryRefused as error:
         if error.status != INVALID:
             raise
-        raise ClientError(f"{file}: {error}") from None
+        remedy = " `barnabas schema register -r NAME=SUBJECT` gives one." if "no reference" in str(error) else ""
+        raise ClientError(f"{file}: {error}{remedy}") from None

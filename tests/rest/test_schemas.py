@@ -75,13 +75,13 @@ def test_version_2_takes_a_schema_or_its_id(proxy: Proxy, unique: Unique) -> Non
     topic, other = unique("t"), unique("t")
     first = proxy.produce(topic, "avro", {"key": 1, "value": ORDER}, key_schema='"int"', value_schema=AVRO).json
     ids = {name: first[name] for name in ("key_schema_id", "value_schema_id")}
-    assert proxy.produce(topic, "avro", {"key": 2}, **ids).json | {"offsets": None} == ids | {"offsets": None}
+    # An id decides the language, so keys and values can differ in it.
+    assert proxy.produce(topic, "protobuf", {"key": 2}, **ids).json | {"offsets": None} == ids | {"offsets": None}
     for to, format, fields, code, cause in (
         (topic, "avro", ids, 42203, "records[1].value"),
         (topic, "avro", {"value_schema": "{"}, 42205, "JSON"),
         (topic, "avro", {"value_schema": OTHER_AVRO}, 42207, "incompatible"),
         (topic, "avro", {"value_schema_id": 99999}, 42207, "not found"),
-        (topic, "protobuf", ids, 42205, "is AVRO"),
         (other, "avro", ids, 42207, f"{other}-key"),
     ):
         answer = proxy.produce(to, format, {"value": ORDER}, {"value": {"total": "many"}}, **fields)
@@ -208,6 +208,7 @@ def test_references_and_completion(schema: Schema, proxy: Proxy, unique: Unique,
     rows(schema("register", order, saved(tmp_path, "order.PROTO", PROTOBUF)))
     for action in ("check", "register"):
         assert f"{file}: " in schema(action, cart, file).errors
+    assert "-r NAME=SUBJECT" in schema("register", cart, file).errors
     (registered,) = rows(schema("register", cart, file, "-r", f"order.proto={order}"))
     shown = saved(tmp_path, "shown.json", schema("show", cart).out)
     assert rows(schema("register", copy, shown))[0]["id"] == registered["id"]

@@ -137,9 +137,6 @@ def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str
     subjects = call.caller.subjects
     definition = None if schema is None or schema_id is not None else Definition(schema, SCHEMA_TYPES[format])
     chosen = subjects.chosen(Choice(call.name("topic"), name, schema_id, definition))
-    if chosen.schema_type != SCHEMA_TYPES[format]:
-        problem = f"Schema {chosen.id} is {chosen.schema_type}, and Content-Type names {format}"
-        raise ApiError(errors.INVALID_SCHEMA, problem)
     return _Part(name, lambda data: subjects.serde.encode_json(bytes(data), chosen.id), chosen.id)
 
 

@@ -69,7 +69,7 @@ def _reader_of(format: str, caller: Caller) -> Callable[[bytes], object]:
 
 def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Record], bytes]:
     def read_key(key: bytes) -> object:
-        """Keys are often plain strings or numbers, whatever the format of the values is."""
+        """Keys are often plain strings or numbers, also beside values in another format."""
         try:
             return read(key)
         except Misfit:

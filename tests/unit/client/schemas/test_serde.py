@@ -108,6 +108,8 @@ def test_data_that_does_not_fit_is_left_alone_or_refused_with_the_cause(server: 
         serde.read(b"Ann")
     with pytest.raises(Misfit, match="name"):
         serde.encode({"name": 5}, 7)
+    with pytest.raises(Misfit, match=r" 1\.50,"):
+        serde.encode_json(b'{"name": 1.50}', 7)
 
 
 def test_an_unknown_id_is_asked_for_again_after_a_pause(server: Prepared) -> None:
