@@ -3,29 +3,46 @@
 from __future__ import annotations
 
 import json
-import tarfile
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from client.addresses import parse_addresses
+from client.client import Client
+from client.features import describe_features
 from tests.released.history import seen
+from tests.support.apache_kafka import ApacheKafka
+from tests.support.archives import unpack
+from tests.support.kafka_peer import EARLIER
 from tests.support.librdkafka import produce
 from tests.support.node import BarnabasNode
 
 KEPT = sorted(Path(__file__).parent.glob("*.tar.xz"))
 # The records and offsets are as old as the archive.
 PROPERTIES = {"offsets.retention.minutes": str(2**31 - 1), "transaction.state.log.num.partitions": "2"}
+LEVELS = {"kraft.version": 1, "metadata.version": 30, "transaction.version": 2}
+"""Those of Apache Kafka 4.3 that these versions served."""
+
+
+def unpacked(archive: Path, end: str, directory: Path) -> tuple[BarnabasNode, Any]:
+    """Returns a node with the data, and what clients saw of it."""
+    unpack(archive, directory / "kept")
+    node = BarnabasNode(directory, PROPERTIES)
+    node.data = directory / "kept" / end
+    return node, json.loads((directory / "kept/expected.json").read_text())[end]
+
+
+def levels(bootstrap: str) -> dict[str, int]:
+    with Client(parse_addresses(bootstrap)) as client:
+        return {name: feature.level for name, feature in describe_features(client).items() if feature.level}
 
 
 @pytest.mark.parametrize("end", ["clean", "killed"])
 @pytest.mark.parametrize("archive", KEPT, ids=lambda path: path.name.partition(".")[0])
 def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
-    with tarfile.open(archive) as kept:
-        kept.extractall(tmp_path / "kept", filter="data")
-    expected = json.loads((tmp_path / "kept/expected.json").read_text())[end]
+    node, expected = unpacked(archive, end, tmp_path)
     assert expected["read_committed"]["transfers"], "or it would prove nothing"
-    node = BarnabasNode(tmp_path, PROPERTIES)
-    node.data = tmp_path / "kept" / end
     node.check_files()
     try:
         node.start()
@@ -37,5 +54,25 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         again = seen(node.bootstrap)
         assert len(again["read_committed"]["orders"]) == len(expected["read_committed"]["orders"]) + 1
         assert again["offsets"] == expected["offsets"]
+        assert levels(node.bootstrap) == LEVELS
     finally:
         node.kill()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("end", ["clean", "killed"])
+def test_it_goes_back_to_the_earlier_apache_kafka(tmp_path: Path, end: str) -> None:
+    node, expected = unpacked(Path(__file__).with_name("95ba3d5.tar.xz"), end, tmp_path)
+    kafka = ApacheKafka(tmp_path / "kafka", data=node.data, properties=PROPERTIES, version=EARLIER)
+    try:
+        node.start()
+        produce(node.bootstrap, "orders", [b"one more"], partition=0)
+        here = seen(node.bootstrap)
+        assert here["offsets"] == expected["offsets"]
+        _ = node.stop() if end == "clean" else node.kill()
+        kafka.start().await_broker()
+        assert seen(kafka.bootstrap) == here
+        assert levels(kafka.bootstrap) == LEVELS
+    finally:
+        node.kill()
+        kafka.kill()

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 
 from storage.files import DiskFiles
 from tests.oracle.directories import history, zookeeper_era
+from tests.support.archives import unpack
 from tests.support.files_check import assert_sound
 from tests.support.librdkafka import create_topic, produce, read_topics
 from tests.support.node import NodeWithFile
@@ -35,8 +35,7 @@ def tree() -> Tree:
 
 def test_a_brokers_directory_is_served_and_can_go_back(tmp_path: Path) -> None:
     data, file, (port, controller_port) = tmp_path / "data", tmp_path / "server.properties", free_ports(2)
-    with tarfile.open(zookeeper_era.KEPT) as kept:
-        kept.extractall(data, filter="data")
+    unpack(zookeeper_era.KEPT, data)
     (data / "meta.properties").write_text(OLD)
     (data / "gone-0").mkdir()
     (data / "gone-0" / "00000000000000000000.log").touch()

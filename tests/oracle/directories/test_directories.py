@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from tests.oracle.directories import history, zookeeper_era
 from tests.oracle.directories.cases import Case
 from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.archives import unpack
 from tests.support.files_check import assert_sound
 from tests.support.kafka_peer import VERSION
 from tests.support.librdkafka import Read, create_topic, produce
@@ -56,8 +56,7 @@ def put_old_partitions(data: Path) -> None:
             for path in (data / f"{topic}-{partition}").iterdir():
                 if path.name != "partition.metadata":
                     path.unlink()
-    with tarfile.open(zookeeper_era.KEPT) as kept:
-        kept.extractall(data, filter="data")
+    unpack(zookeeper_era.KEPT, data)
 
 
 def stop_cleanly(kafka: ApacheKafka) -> None:

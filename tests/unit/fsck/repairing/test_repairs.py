@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tarfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -13,6 +12,7 @@ from fsck.checking.findings import Kind
 from fsck.repairing.archive import Archive
 from fsck.repairing.directory import Cluster, run_repair
 from storage.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT, decode_offsets
+from tests.support.archives import unpack
 from tests.support.memory_files import Crash, MemoryFiles
 from tests.unit.fsck.checking.test_damage import (
     AT,
@@ -242,8 +242,7 @@ def test_a_copy_of_what_is_changed_brings_it_back(tmp_path: Path) -> None:
     before = {name: files.read_bytes(f"{DATA}/orders-0/{name}") for name in files.list_dir(f"{DATA}/orders-0")}
     repair(files, cluster=ALONE)
     (tmp_path / "kept.tar").write_bytes(files.read_bytes(f"{DATA}/fsck-1.tar"))
-    with tarfile.open(tmp_path / "kept.tar") as kept:
-        kept.extractall(tmp_path, filter="data")
+    unpack(tmp_path / "kept.tar", tmp_path)
     found = {path.name: path.read_bytes() for path in (tmp_path / "orders-0").iterdir()}
     changed = {name for name, content in before.items() if files.read_bytes(f"{DATA}/orders-0/{name}") != content}
     assert SECOND.partition("/")[2] in changed <= found.keys()
