@@ -3,7 +3,8 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
 
 from client.client import ANYONE, CONTROLLER, Client
 from client.errors import Refused, Unreachable, check
@@ -11,6 +12,10 @@ from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_NAME
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
+
+if TYPE_CHECKING:
+    from protocol.messages.unregister_broker import UnregisterBrokerResponse
+    from protocol.messages.unregister_controller import UnregisterControllerResponse
 
 BROKERS: Final = 1
 
@@ -66,8 +71,21 @@ def observers_of(quorum: Quorum) -> list[Replica]:
 def unregister_broker(client: Client, broker: int) -> None:
     from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 
+    request = UnregisterBrokerRequest(broker_id=broker)
+    _unregister(client, lambda: client.ask(request, UnregisterBrokerResponse, CONTROLLER))
+
+
+def unregister_controller(client: Client, controller: int) -> None:
+    """Removes a registration. As long as it stays, no feature level rises above those that the controller knew."""
+    from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
+
+    request = UnregisterControllerRequest(controller_id=controller)
+    _unregister(client, lambda: client.ask(request, UnregisterControllerResponse, CONTROLLER))
+
+
+def _unregister(client: Client, ask: Callable[[], UnregisterBrokerResponse | UnregisterControllerResponse]) -> None:
     def attempt() -> None:
-        response = client.ask(UnregisterBrokerRequest(broker_id=broker), UnregisterBrokerResponse, CONTROLLER)
+        response = ask()
         if response.error_code == ErrorCode.REQUEST_TIMED_OUT:
             raise Refused(ErrorCode.NOT_CONTROLLER)  # asked again, as Kafka's client does
         check(response.error_code, response.error_message, "alter")

@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Sequence
 
 from client.client import Client
-from client.cluster import describe_brokers, unregister_broker
+from client.cluster import describe_brokers, unregister_broker, unregister_controller
 from commands.kafka.subcommands import Parser, add_connection, client_of
 from commands.kafka.tables import Column, lines
 
@@ -22,6 +22,9 @@ def run(arguments: Sequence[str]) -> int:
             case "unregister":
                 unregister_broker(client, options.id)
                 print(f"Broker {options.id} is no longer registered.")
+            case "unregister-controller":
+                unregister_controller(client, options.id)
+                print(f"Controller {options.id} is no longer registered.")
     return 0
 
 
@@ -32,8 +35,10 @@ def _parser() -> Parser:
     endpoints = commands.add_parser("list-endpoints", help="print the addresses of brokers or controllers")
     endpoints.add_argument("--include-fenced-brokers", action="store_true", help="also brokers that are fenced")
     unregister = commands.add_parser("unregister", help="forget a broker that is gone for good")
-    unregister.add_argument("--id", "-i", type=int, required=True, metavar="ID", help="the id of the broker")
-    for command in (cluster_id, endpoints, unregister):
+    of_controller = commands.add_parser("unregister-controller", help="forget a controller that is gone for good")
+    for command in (unregister, of_controller):
+        command.add_argument("--id", "-i", type=int, required=True, metavar="ID", help="its node.id")
+    for command in (cluster_id, endpoints, unregister, of_controller):
         add_connection(command, has_short=True)
         command.add_argument(
             "--command-config", "--config", "-c", metavar="FILE", help="a file of properties for the client"

@@ -75,6 +75,12 @@ def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: 
         assert main(["cluster", "add-controller", "--command-config", str(third.properties_file), "-y"]) == 0
         assert roles() == [(1, "votes"), (2, "votes"), (3, "votes")]
 
+        assert "still votes" in run("cluster unregister 3 --controller -y").errors
+        rows(run("cluster remove-controller 3 -y"))
+        third.stop()
+        assert rows(run("cluster unregister 3 --controller -y")) == [{"controller": 3, "result": "forgotten"}]
+        assert "is not registered" in run("cluster unregister 3 --controller -y").errors
+
 
 def has_caught_up(describe: str, node: str) -> bool:
     """Whether the leader says so of an observer, and has committed: it takes no new voter before."""
@@ -102,3 +108,8 @@ def test_kafkas_command_takes_the_nodes_own_file(kind: type[Cluster], tmp_path: 
             added = command(f"{tool} add-controller")
             address = f"CONTROLLER://{third.controller_address}"
             assert added.out == f"Added controller 3 with directory id {directory} and endpoints: {address}\n", added
+        third.stop()
+        removed = command(f"{tool} remove-controller {seat} --unregister")
+        assert removed.out.endswith("\nUnregistered KRaft controller 3\n"), removed
+        again = command(f"kafka-cluster unregister-controller {where} --config {third.properties_file} --id 3")
+        assert "Controller 3 is not registered" in again.errors, again
