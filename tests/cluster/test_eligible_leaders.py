@@ -1,0 +1,62 @@
+"""Eligible leader replicas with real processes: the brokers go in turn, and the last one loses acknowledged records."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.test_quorum import admin_of, alive
+from tests.cluster.test_replication import assert_equal, await_in_sync, create
+from tests.support.cluster import BROKER, CONTROLLER, Cluster, ClusterNode, running_cluster
+from tests.support.views import NO_LEADER, leader_of, partitions_at
+from tests.support.waiting import wait_until
+from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
+
+ROLES = {1: BROKER, 2: BROKER, 3: BROKER, 9: CONTROLLER}
+
+
+def lose_power(node: ClusterNode) -> None:
+    """Kills the node, and takes away the half of its log that might have been in the page cache only."""
+    node.kill()
+    segment = max((node.data / "t-0").glob("*.log"))
+    os.truncate(segment, segment.stat().st_size // 2)
+
+
+def go_on(load: RecordedLoad) -> None:
+    before = len(load.acknowledged)
+    wait_until(lambda: len(load.acknowledged) > before + 100, "records are acknowledged")
+
+
+def die_in_turn(cluster: Cluster, load: RecordedLoad) -> None:
+    last = leader_of(cluster, "t")
+    behind, eligible = (node for node in cluster.brokers if node is not last)
+    behind.kill()
+    await_in_sync(cluster, "t", 1, {last.id, eligible.id})
+    go_on(load)
+    eligible.stop()
+    await_in_sync(cluster, "t", 1, {last.id})
+    lose_power(last)
+    for lacking in (last, behind):
+        lacking.start()
+        assert partitions_at(lacking, "t")[0].leader_id == NO_LEADER
+    eligible.start()
+    await_in_sync(cluster, "t", 1)
+    assert leader_of(cluster, "t") is eligible
+    go_on(load)
+
+
+@pytest.mark.parametrize("times", [1, pytest.param(10, marks=pytest.mark.long)])
+def test_no_replica_leads_that_lacks_acknowledged_records(tmp_path: Path, times: int) -> None:
+    with running_cluster(Cluster(tmp_path, ROLES, {"auto.leader.rebalance.enable": "false"})) as cluster:
+        admin = admin_of(*cluster.brokers)
+        wait_until(lambda: alive(admin) == {1, 2, 3}, "all brokers are alive")
+        create(admin, "t", 1, min_insync_replicas="2")
+        load = RecordedLoad(cluster.bootstrap, "t", 1, burst=8, pause_s=0.02).start()
+        for _ in range(times):
+            die_in_turn(cluster, load)
+        load.finish()
+        assert_nothing_lost_or_duplicated(load, read_values(cluster.bootstrap, "t", 1))
+        await_in_sync(cluster, "t", 1)
+        assert_equal(cluster, "t", 1)
