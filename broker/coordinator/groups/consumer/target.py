@@ -17,7 +17,10 @@ from protocol.ids import Uuid
 def target_assignment(
     group: ConsumerGroup, updated: ConsumerMember, assignor: Assignor, topics: Topics
 ) -> dict[str, Partitions]:
-    """Returns the partitions of all members, with one of them in its next state. Members without any are in it, too."""
+    """Returns the partitions of all members, with one of them in its next state. Members without any are in it, too.
+
+    The assignor sees the newest member first; Kafka has the order of a hash table. `uniform` gives spare partitions to
+    the last ones. In a rolling restart the oldest members leave next, so successors need not wait for a revocation."""
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)
     assigned = group.target.get(previous_id or updated.member_id, NOTHING_ASSIGNED)
@@ -33,10 +36,10 @@ def target_assignment(
             subscriptions.of(member),
             assigned if member is updated else group.target.get(member_id, NOTHING_ASSIGNED),
         )
-        for member_id, member in members.items()
+        for member_id, member in reversed(members.items())
     }
     new = assignor.assign(specs, subscriptions.described())
-    return {member_id: new.get(member_id, NOTHING_ASSIGNED) for member_id in specs}
+    return {member_id: new.get(member_id, NOTHING_ASSIGNED) for member_id in members}
 
 
 class _Subscriptions:

@@ -63,7 +63,7 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
             larger_shares -= 1
         rooms.append((mine, room))
     start = 0
-    for mine, room in rooms:
+    for mine, room in filter(itemgetter(1), rooms):
         for topic, added in grouped(waiting[start : start + room], itemgetter(0)).items():
             mine[topic] = mine.get(topic, frozenset()).union(partition for _, partition in added)
         start += room

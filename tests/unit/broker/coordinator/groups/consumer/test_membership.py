@@ -261,3 +261,24 @@ async def test_old_clients_get_their_member_id() -> None:
     response = now(heartbeat(bench, "", 0, version=0, **fields))
     assert (response.error_code, len(response.member_id or "")) == (0, 36)
     assert now(heartbeat(bench, "", 0, version=1, **fields)).error_code == ErrorCode.INVALID_REQUEST
+
+
+async def test_successors_in_a_rolling_restart_wait_for_no_revocation() -> None:
+    bench = await started()
+    bench.create_topic("t", 12)
+    members = [Member(bench, name, "t") for name in "abcdef"]
+    settle(bench, members)
+    first, *others = members
+    first.leave()
+    for member in others:
+        member.heartbeat()
+    assert [member.count for member in others] == [3, 3, 2, 2, 2], "the oldest ones step in"
+    for member in others[:2]:
+        member.leave()
+    successors = [Member(bench, name, "t") for name in "xyz"]
+    for member in successors:
+        member.heartbeat()
+    bench.time.pass_ms(1_000)
+    for member in successors:
+        member.heartbeat()
+    assert [member.count for member in successors] == [2, 2, 2]
