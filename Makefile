@@ -12,7 +12,7 @@ PACKAGES := barnabas broker client commands config fsck gateway protocol raft sc
 
 .PHONY: help setup run cluster check format test long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: directories zookeeper pythons fuzz
+.PHONY: bench-groups directories zookeeper pythons fuzz
 
 help:
 	@echo "make run          a node on 127.0.0.1:9092, data in ./data; installs into .venv what that needs, and no more"
@@ -38,6 +38,7 @@ help:
 	@echo "                  Maven; hours)"
 	@echo "make bench        side by side with Apache Kafka; writes bench/RESULTS.md (needs Java and Maven; 80 minutes)."
 	@echo "                  BENCH='--rows lz4' for some rows, BENCH=--resume to go on with a run that was broken off"
+	@echo "make bench-groups 1,000 members of a consumer group, beside Apache Kafka (needs Java and Maven; 8 minutes)"
 	@echo "make stalls       how long clients stand still when nodes die, hang or are cut off, beside Apache Kafka; writes"
 	@echo "                  bench/STALLS.md (needs Java, Maven and root; 40 minutes). STALLS='--rows kill' for some rows,"
 	@echo "                  STALLS='--resume --minutes 5' to gather them part by part"
@@ -148,6 +149,9 @@ kafka-tests: setup
 
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)
+
+bench-groups: setup
+	$(BIN)/python -m bench.groups
 
 stalls: setup
 	$(BIN)/python -m bench.stalls --write $(STALLS)

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from protocol.ids import uuid_to_string
@@ -83,6 +83,7 @@ class Node:
     def format(self) -> None:
         settings = {
             **PROPERTIES,
+            **self._cluster.properties,
             "node.id": str(self.id),
             "listeners": f"PLAINTEXT://{self.bootstrap},CONTROLLER://{self.controller}",
             "controller.quorum.bootstrap.servers": ",".join(node.controller for node in self._cluster.nodes.values()),
@@ -141,8 +142,17 @@ class Node:
 class Cluster:
     """`network`: where the nodes are hosts of their own; else all are on loopback."""
 
-    def __init__(self, name: str, directory: Path, network: Network | None = None, *, jvm: Sequence[str] = JVM) -> None:
+    def __init__(
+        self,
+        name: str,
+        directory: Path,
+        network: Network | None = None,
+        *,
+        jvm: Sequence[str] = JVM,
+        properties: Mapping[str, str] | None = None,
+    ) -> None:
         self.name = name
+        self.properties = properties or {}
         self.jvm = jvm
         self.directory = directory
         self.network = network

@@ -11,6 +11,7 @@ import asyncio
 import random
 import time
 from collections.abc import Collection, Sequence
+from itertools import cycle
 from typing import Final, TypeVar
 
 from protocol.errors import ErrorCode
@@ -55,18 +56,19 @@ class Group:
         self.violations: list[str] = []
         self.history = EpochHistory(self.violations.append)
         self.longest_pause_s = 0.0
-        """From the start of a member until it could read."""
+        """From the stop of a member until its successor could read."""
         self.longest_wait_s = 0.0
         """From a heartbeat until a good answer, with all retries."""
 
-    def add(self) -> None:
-        self.members.append(Member(self))
+    def add(self, paused_s: float | None = None) -> None:
+        self.members.append(Member(self, paused_s or time.monotonic()))
 
     async def restart(self, member: Member) -> None:
         """The member commits and leaves, and a new one joins."""
+        paused_s = time.monotonic()
         await member.leave()
         self.members.remove(member)
-        self.add()
+        self.add(paused_s)
 
     def kill(self, member: Member) -> None:
         """The coordinator sees the same as after `kill -9`: the connection ends without a word."""
@@ -97,8 +99,7 @@ class _Connection:
     """A member's way to its coordinator."""
 
     def __init__(self, brokers: Sequence[Address], rng: random.Random) -> None:
-        self._brokers = brokers
-        self._rng = rng
+        self._brokers = cycle(rng.sample(brokers, len(brokers)))
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def ask(self, request: Message, version: int, answer: type[R]) -> R:
@@ -111,7 +112,7 @@ class _Connection:
             raise Refused from error
 
     async def _find(self) -> None:
-        asked = self._rng.choice(self._brokers)
+        asked = next(self._brokers)
         self._streams = await asyncio.open_connection(*asked)
         found = await self._exchange(FindCoordinatorRequest(key=GROUP), 3, FindCoordinatorResponse)
         if found.error_code:
@@ -136,7 +137,7 @@ class _Connection:
 
 
 class Member:
-    def __init__(self, group: Group) -> None:
+    def __init__(self, group: Group, paused_s: float) -> None:
         self._group = group
         self.id = uuid_to_string(Uuid(group.rng.randbytes(16)))
         self.epoch = 0
@@ -147,7 +148,7 @@ class Member:
         """The partitions that the coordinator knows it to have. None makes the next heartbeat a full one."""
         self._topic_id = ZERO_UUID
         self._connection = _Connection(group.brokers, group.rng)
-        self._started_s: float | None = time.monotonic()
+        self._paused_s: float | None = paused_s
         self._asked_s: float | None = None
         self._commit_at_s = time.monotonic() + group.commit_interval_s
         self._is_leaving = False
@@ -233,9 +234,9 @@ class Member:
         for partition in revoked:
             del self.positions[partition]
         await self._resume([partition for partition in self._assigned if partition not in self.positions])
-        if self.positions and self._started_s is not None:
-            self._group.longest_pause_s = max(self._group.longest_pause_s, time.monotonic() - self._started_s)
-            self._started_s = None
+        if self.positions and self._paused_s is not None:
+            self._group.longest_pause_s = max(self._group.longest_pause_s, time.monotonic() - self._paused_s)
+            self._paused_s = None
 
     async def _resume(self, partitions: list[int]) -> None:
         if not partitions:
