@@ -77,7 +77,7 @@ def _classes(hint: Any) -> tuple[type, ...]:
 
 def _fits(value: object, classes: tuple[type, ...]) -> bool:
     if isinstance(value, bool):
-        return bool in classes or object in classes
+        return bool in classes
     return isinstance(value, classes) and not (isinstance(value, float) and math.isnan(value))
 
 

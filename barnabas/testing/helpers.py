@@ -81,7 +81,14 @@ class Helpers(ABC):
         return json.loads(self._first.process.ask(Decode(self.schema_registry_url, bytes(data)), bytes))
 
     @checked
-    def encode(self, value: object, subject: str, schema: str | None = None, *, message: str | None = None) -> bytes:
+    def encode(
+        self,
+        value: str | float | bool | dict[str, Any] | list[Any] | None,
+        subject: str,
+        schema: str | None = None,
+        *,
+        message: str | None = None,
+    ) -> bytes:
         """Returns the bytes of a value under the latest schema of a subject, for `produce`.
 
         `schema` is the text of one to register there first. `message` names one of Protobuf's. Raises BrokerError if
