@@ -36,7 +36,7 @@ def call(
     headers = {"content-type": kind}
     if login:
         headers["authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
-    opener = build_opener(ProxyHandler({}), HTTPSHandler(context=trust and ssl.create_default_context(cafile=trust)))
+    opener = build_opener(ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=trust)))
     try:
         with opener.open(
             Request(url, None if body is None else json.dumps(body).encode(), headers), timeout=120

@@ -36,7 +36,8 @@ class GroupHistory:
     def joined(self, generation: int) -> None:
         """A new member has its first answer, which `assigned` tells next."""
 
-    def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float) -> None:
+    def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float, took: float = 0) -> None:
+        """The member has waited for this answer as long as it `took`."""
         self._began.setdefault(generation, now)
         for partition in partitions:
             owner = self._owners.setdefault((generation, partition), member)
@@ -82,16 +83,19 @@ class EpochHistory(GroupHistory):
         if self._has_both_protocols and any(generation <= each for each, _ in self._owners):
             self._owners.clear()
 
-    def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float) -> None:
+    def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float, took: float = 0) -> None:
         if generation <= NEW_GROUP:
             self._owners.clear()
         super().assigned(member, generation, partitions, now)
         for partition in partitions:
-            if partition not in self._latest or self._latest[partition][0] != member:
+            owner, since = self._latest.setdefault(partition, (member, now))
+            if owner != member and since <= now - took:
                 self._latest[partition] = member, now
+            elif owner != member:
+                del self._latest[partition]  # Both waited for their answers at once, so either may be the later one.
 
     def _is_over(self, member: str, generation: int, partition: int, at: float) -> bool:
-        owner, since = self._latest[partition]
+        owner, since = self._latest.get(partition, (member, at))
         return owner != member and since < at
 
 

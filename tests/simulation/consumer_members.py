@@ -69,7 +69,7 @@ class ConsumerMember(GroupMember):
         if joins or self._told is None:
             request.rebalance_timeout_ms = int(SESSION_S * 1000)
             request.subscribed_topic_names = [TOPIC]
-        self._told = None
+        self._told, asked_at = None, self.loop.now
         answer = await self.coordinator.ask(request, ConsumerGroupHeartbeatResponse, HEARTBEAT)
         if answer is None or not self._is_member(answer.error_code):
             return False
@@ -82,7 +82,7 @@ class ConsumerMember(GroupMember):
             self._history.joined(answer.member_epoch)
         if answer.assignment is not None or answer.member_epoch != self._generation:
             self._generation = answer.member_epoch
-            self._history.assigned(self.name, self._generation, self._owned, self.loop.now)
+            self._history.assigned(self.name, self._generation, self._owned, self.loop.now, self.loop.now - asked_at)
         return True
 
     def _heartbeat(self) -> ConsumerGroupHeartbeatRequest:

@@ -32,6 +32,7 @@ class Member(GroupMember):
         known_as = ""
         while not self.is_stopping:
             joined = await self._join()
+            asked_at = self.loop.now
             assigned = None if joined is None else await self._sync(joined)
             if assigned is None:
                 await self.pause(0.5)
@@ -40,7 +41,7 @@ class Member(GroupMember):
             if known_as != self._member_id:
                 known_as = self._member_id
                 self._history.joined(self._generation)
-            self._history.assigned(self.name, self._generation, assigned, self.loop.now)
+            self._history.assigned(self.name, self._generation, assigned, self.loop.now, self.loop.now - asked_at)
             await self._work(assigned)
         await self._leave()
         while await self._begin(list(range(self._partitions))) is None:

@@ -26,6 +26,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     240582: "a new coordinator showed an assignment that was not committed, and the next one made it anew",
     261267: "a topic made anew while its old log was offline had two logs in the end, and the node did not start",
     1000358: "the checker missed that an empty group began anew as a classic one, as its first answers were lost",
+    2000300: "the checker took a member for an owner whose answer came after the end of its session",
 }
 """Seeds of failures that were mended, with what was wrong."""
 

@@ -110,3 +110,13 @@ def test_epochs_begin_anew_only_with_a_new_member_of_another_protocol(
         history.joined(3)
     history.assigned("b", 3, [0], 9.0)
     assert len(found) == violations
+
+
+@pytest.mark.parametrize(("took", "violations"), [(0.5, 1), (4.0, 0)])
+def test_a_late_answer_takes_no_partition_from_its_owner(took: float, violations: int) -> None:
+    found: list[str] = []
+    history = EpochHistory(found.append)
+    history.assigned("a", 11, [0], 7.0)
+    history.assigned("b", 9, [0], 8.0, took)
+    history.committed("a", 11, 0, 5, 9.0)
+    assert len(found) == violations
