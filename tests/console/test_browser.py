@@ -50,11 +50,11 @@ def address(served: Served, producer: Producer) -> Iterator[str]:
         shop.fill(client, producer, registry)
         _add_odd_things(client, producer, registry)
         _add_users(client)
-        make_hanging(served.bootstrap, "ledger", b"for ever")
         at_work = Producer(
             {"bootstrap.servers": served.bootstrap, "transactional.id": ODD, "transaction.timeout.ms": 900_000}
         )
-        at_work.init_transactions(60)
+        at_work.init_transactions(60)  # It waits until Apache Kafka has ids for producers.
+        make_hanging(served.bootstrap, "ledger", b"for ever")
         at_work.begin_transaction()
         at_work.produce("ledger", "at work")
         at_work.flush()

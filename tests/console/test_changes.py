@@ -166,17 +166,17 @@ def test_a_form_of_another_page_changes_nothing(served: Served) -> None:
 
 def test_a_user_comes_gets_another_password_and_goes(served: Served) -> None:
     def is_accepted(password: str) -> bool:
-        return send(served.with_logins, "/login", user="ü b", password=password).status == 303
+        return send(served.with_logins, "/login", user="a=b c", password=password).status == 303
 
-    assert "not the same" in send(served.app, "/access/users/new", name="ü b", password="1", again="2").text
-    assert send(served.app, "/access/users/new", name="ü b", password="1", again="1").status == 303
-    assert "ü b" in ask(served.app, "/access/users").text and is_accepted("1")
-    refused = send(served.app, "/access/users/new", name="ü b", password="secret", again="secret").text
+    assert "not the same" in send(served.app, "/access/users/new", name="a=b c", password="1", again="2").text
+    assert send(served.app, "/access/users/new", name="a=b c", password="1", again="1").status == 303
+    assert "a=b c" in ask(served.app, "/access/users").text and is_accepted("1")
+    refused = send(served.app, "/access/users/new", name="a=b c", password="secret", again="secret").text
     assert "There is a user" in refused and "secret" not in refused
-    assert send(served.app, "/access/users/password?name=%C3%BC+b", password="2", again="2").status == 303
+    assert send(served.app, "/access/users/password?name=a%3Db+c", password="2", again="2").status == 303
     wait_until(lambda: is_accepted("2"))
-    assert send(served.app, "/access/users/delete?name=%C3%BC+b").status == 303
-    assert "ü b" not in ask(served.app, "/access/users").text
+    assert send(served.app, "/access/users/delete?name=a%3Db+c").status == 303
+    assert "a=b c" not in ask(served.app, "/access/users").text
     assert ask(served.app, "/access/users/delete?name=nobody").status == 404
 
 

@@ -80,7 +80,7 @@ def test_a_search_finds_what_fits(app: ASGIApp) -> None:
     assert len(whole(app, "/topics/orders?q=%5Ecustomer-4%5B0-4%5D%24&by=regex")) == ORDERS / 10
     assert whole(app, "/topics/orders?q=customer-7&in=value") == []
     assert "RE2 cannot use" in ask(app, "/topics/orders?q=%28&by=regex").text
-    assert "Everything was searched" in ask(app, "/topics/orders?q=nothing-like-that").text
+    assert whole(app, "/topics/orders?q=nothing-like-that") == []
 
 
 def test_what_others_wrote_stays_text(app: ASGIApp) -> None:
