@@ -1,0 +1,93 @@
+"""Makes the pictures of the console in docs/pictures: `python -m tools.screenshots`. It takes two minutes.
+
+A shop runs on a node until the charts have something to show. It needs Chromium.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Final
+
+from confluent_kafka import Consumer, Producer
+from playwright.sync_api import Page
+
+from client.addresses import parse_addresses
+from client.client import Client
+from tests.console import shop
+from tests.console.browser import chromium, serving, tab, visit
+from tests.support.node import running_node
+
+PICTURES: Final = Path(__file__).resolve().parents[1] / "docs" / "pictures"
+CHARTED_S: Final = 60
+SCREEN: Final = {"width": 1200, "height": 700}
+
+
+@contextmanager
+def busy_shop() -> Iterator[str]:
+    """Yields the address of its console."""
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        node = stack.enter_context(running_node(directory))
+        registry = stack.enter_context(serving("registry", "-b", node.bootstrap))
+        producer = Producer({"bootstrap.servers": node.bootstrap})
+        with Client(parse_addresses(node.bootstrap)) as client:
+            shop.fill(client, producer, registry)
+        is_over = threading.Event()
+        trade = threading.Thread(target=_trade, args=(node.bootstrap, producer, is_over))
+        trade.start()
+        stack.callback(trade.join)
+        stack.callback(is_over.set)
+        yield stack.enter_context(serving("console", "-b", node.bootstrap, "--schema-registry", registry))
+
+
+def _trade(bootstrap: str, producer: Producer, is_over: threading.Event) -> None:
+    """Writes in waves. One group keeps up, and one reads at a steady pace."""
+    consumers = {}
+    for group, topic, pace in (("billing", "orders", 1000), ("recommendations", "page-views", 42)):
+        settings = {"group.id": group, "client.id": f"{group}-1", "auto.commit.interval.ms": 500}
+        consumer = Consumer({"bootstrap.servers": bootstrap, "auto.offset.reset": "earliest", **settings})
+        consumer.subscribe([topic])
+        consumers[consumer] = pace
+    numbers = itertools.count(shop.ORDERS)
+    while not is_over.wait(0.25):
+        wave = 1 + 0.5 * math.sin(time.time() / 6) + 0.2 * math.sin(time.time() / 1.7)
+        for _ in range(round(6 * wave)):
+            shop.produce_order(producer, next(numbers))
+        for view in range(round(44 * wave)):
+            producer.produce("page-views", f'{{"page": "/products/{view}"}}', f"visitor-{view}")
+        producer.flush()
+        for consumer, pace in consumers.items():
+            consumer.consume(pace, 0)
+    for consumer in consumers:
+        consumer.close()
+
+
+def _save(page: Page, name: str) -> None:
+    page.mouse.move(0, 0)
+    page.screenshot(path=PICTURES / f"{name}.png")
+
+
+def main() -> None:
+    with busy_shop() as address, chromium() as browser:
+        with tab(browser, address, viewport=SCREEN) as page:
+            visit(page, "/")
+            page.wait_for_timeout(CHARTED_S * 1000)
+            _save(page, "overview")
+            visit(page, "/group?id=recommendations")
+            _save(page, "group")
+        with tab(browser, address, viewport=SCREEN, color_scheme="dark") as page:
+            visit(page, "/topics/orders?q=total%3E150&by=field")
+            page.locator("#records tbody tr").nth(2).click()
+            page.locator(".record").wait_for()
+            _save(page, "records")
+
+
+if __name__ == "__main__":
+    main()
