@@ -150,7 +150,7 @@ class Store:
             if (seen := self._seen) is not None:
                 seen += records
             self._turn.notify_all()
+        for offset, problem in problems:
+            log.warning("the registry skips the record at offset %d: %s", offset, problem)
         if problems:
-            offset, problem = problems[0]
-            log.warning("the registry skips %d record(s); the first has offset %d: %s", len(problems), offset, problem)
             self._on_rejection()

@@ -53,7 +53,7 @@ class Writer:
                 if self._append(outcome.changes, place, seen, until_s) and not repairs:
                     return outcome.answer  # type: ignore[return-value]
             time.sleep(PAUSE_S)
-        raise Unreachable("The change has not found its turn in time: other changes came first")
+        raise Unreachable(f"The change was not made in time: {self._store.problem or 'other changes came first'}")
 
     def _append(self, changes: Sequence[Change], place: Place, seen: list[Record], until_s: float) -> bool:
         """Tells whether the changes count, as they were decided at `place`."""
