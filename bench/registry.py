@@ -196,7 +196,7 @@ def _through_proxy(proxy: Proxy, language: str, schema: str) -> None:
 
 def _pages() -> Iterator[str]:
     yield from ("/", "/topics", "/groups", "/nodes", "/schemas")
-    yield from (f"/topics/{language}/records" for language in _LANGUAGES)
+    yield from (f"/topics/{language}" for language in _LANGUAGES)
 
 
 def main() -> int:
