@@ -2,9 +2,9 @@
 
     python -m bench.registry [--beside URL --bootstrap HOST:PORT] [--rounds N] [--only speed|start|memory]
 
-speed    Eight connections ask one request after the other. A look-up asks for one of 200 ids. A registration adds the
-         next of five versions to a subject, so it is checked for compatibility. With --beside, another registry gets
-         the same load in alternating rounds. Start it on a topic of its own in the cluster of --bootstrap.
+speed    Eight connections send one request after the other, for 2 s a round. A registration adds the next of five
+         versions to a subject, so it is checked for compatibility. Look-ups ask for the new ids. With --beside, another
+         registry gets the same load in alternating rounds. Start it on its own topic in the cluster of --bootstrap.
 start    From the start of `barnabas registry` to its first answer, with 10,000 schemas in the topic.
 memory   The resident memory of a node's gateway, after console, registry and REST proxy have worked in all three
          languages. Its topic has the 10,000 schemas too.
@@ -22,8 +22,9 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
+from itertools import count, cycle, takewhile
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -44,8 +45,7 @@ from tests.support.ports import free_ports
 from tests.support.registry import RegistryProcess, ask, record_schema, running_registry
 
 CONNECTIONS: Final = 8
-LOOK_UPS: Final = 4000
-SUBJECTS: Final = 40
+ROUND_S: Final = 2.0
 VERSIONS: Final = 5
 STORED: Final = 10_000
 PATIENCE_S: Final = 30.0
@@ -74,12 +74,12 @@ def _request(method: str, path: str, body: object = None) -> bytes:
     )
 
 
-async def _answers(url: str, requests: Sequence[bytes]) -> list[bytes]:
+async def _answers(url: str, requests: Iterable[bytes], until_s: float) -> list[bytes]:
     place = urlsplit(url)
     reader, writer = await asyncio.open_connection(place.hostname, place.port)
     answers = []
     with closing(writer):
-        for request in requests:
+        for request in takewhile(lambda _: time.perf_counter() < until_s, requests):
             writer.write(request)
             head = await reader.readuntil(b"\r\n\r\n")
             length = _LENGTH.search(head)
@@ -89,37 +89,31 @@ async def _answers(url: str, requests: Sequence[bytes]) -> list[bytes]:
     return answers
 
 
-def load(url: str, shares: Sequence[Sequence[bytes]]) -> tuple[float, list[bytes]]:
-    """Sends each share on a connection of its own. Returns the requests a second, and the answers."""
+def load(url: str, shares: Sequence[Iterable[bytes]]) -> tuple[float, list[bytes]]:
+    """Sends each share on a connection of its own, for one round. Returns the requests a second, and the answers."""
 
     async def run() -> tuple[float, list[bytes]]:
         began_s = time.perf_counter()
-        answers = [
-            each for share in await asyncio.gather(*(_answers(url, share) for share in shares)) for each in share
-        ]
+        answered = await asyncio.gather(*(_answers(url, share, began_s + ROUND_S) for share in shares))
+        answers = [each for share in answered for each in share]
         return len(answers) / (time.perf_counter() - began_s), answers
 
     return uvloop.run(run())
 
 
+def _registrations(stem: str) -> Iterator[bytes]:
+    for number in count():
+        name = f"{stem}_{number // VERSIONS}"
+        yield _request("POST", f"/subjects/{name}/versions", schema_of(name, number % VERSIONS))
+
+
 def one_round(url: str) -> tuple[float, float]:
     """Returns registrations and look-ups a second."""
-    names = [f"R{time.time_ns()}_{number}" for number in range(SUBJECTS)]
-    registrations, answers = load(
-        url,
-        [
-            [
-                _request("POST", f"/subjects/{name}/versions", schema_of(name, n))
-                for name in names[start::CONNECTIONS]
-                for n in range(VERSIONS)
-            ]
-            for start in range(CONNECTIONS)
-        ],
-    )
-    ids = [json.loads(each)["id"] for each in answers]
-    assert len(set(ids)) == SUBJECTS * VERSIONS
-    requests = [_request("GET", f"/schemas/ids/{ids[number % len(ids)]}") for number in range(LOOK_UPS)]
-    return registrations, load(url, [requests[start::CONNECTIONS] for start in range(CONNECTIONS)])[0]
+    registrations, answers = load(url, [_registrations(f"R{time.time_ns()}_{each}") for each in range(CONNECTIONS)])
+    ids = {json.loads(each)["id"] for each in answers}
+    assert len(ids) == len(answers)
+    requests = [_request("GET", f"/schemas/ids/{id}") for id in ids]
+    return registrations, load(url, [cycle(requests) for _ in range(CONNECTIONS)])[0]
 
 
 def speed(directory: Path, bootstrap: str, beside: str | None, rounds: int) -> None:
@@ -172,8 +166,7 @@ def memory(directory: Path) -> None:
     with running_node(directory / "with-gateway", dict(zip(keys, map(str, ports), strict=True))) as node:
         fill(node.bootstrap, "_schemas")
         url = f"http://127.0.0.1:{registry}"
-        for _ in range(5):
-            one_round(url)
+        one_round(url)
         for language, schema in _LANGUAGES.items():
             _through_proxy(Proxy(rest, node.bootstrap), language, schema)
         assert len(ask(url, "GET", "/subjects").json) > STORED // VERSIONS

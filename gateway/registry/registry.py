@@ -15,7 +15,7 @@ from client.client import Client
 from client.errors import ClientError, Refused, Unreachable
 from gateway.http.api import NO_CONTENT, ApiError, Request, decoded
 from gateway.http.service import Surroundings
-from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call
+from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
 from gateway.registry.calls.table import Row, Way
 from gateway.registry.cluster.ballots import Identity, identity_at
 from gateway.registry.cluster.election import Election
@@ -219,11 +219,10 @@ def _is_once_only(request: Request) -> bool:
 def _errand(request: Request, body: bytes) -> Errand:
     query = request.scope["query_string"]
     address = quote(request.scope["raw_path"] + (b"?" + query if query else b""), safe=punctuation)
-    takes_new_fields = request.header(TAKES_NEW_FIELDS).lower() == "true"
     return Errand(
         request.method,
         address,
         None if request.method == "DELETE" else decoded(body, object),
         request.header("authorization") or None,
-        {TAKES_NEW_FIELDS: "true"} if takes_new_fields else {},
+        {TAKES_NEW_FIELDS: "true"} if takes_new_fields(request) else {},
     )

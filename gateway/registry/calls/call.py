@@ -30,6 +30,11 @@ def take_context(request: Request) -> None:
         request.names[CONTEXT], request.path = context_named(path[1]), path[2:]
 
 
+def takes_new_fields(request: Request) -> bool:
+    """Confluent's newer clients say so, and franz-go expects them. Old clients fail at an unknown field."""
+    return request.header(TAKES_NEW_FIELDS).lower() == "true" or request.header("user-agent").startswith("franz-go")
+
+
 class Call:
     __slots__ = ("body", "context", "request", "state")
 
@@ -80,8 +85,7 @@ class Call:
 
     @property
     def takes_new_fields(self) -> bool:
-        """Confluent's newer clients say so. Others get the fields of its version 7, since old ones fail at more."""
-        return self.request.header(TAKES_NEW_FIELDS).lower() == "true"
+        return takes_new_fields(self.request)
 
     def offer(self) -> Offer:
         return decoded(self.body, Offer)

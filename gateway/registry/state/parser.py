@@ -28,7 +28,7 @@ class Prints(NamedTuple):
 
     plain: bytes = b""
     normalized: bytes = b""
-    """It is set if another registry has printed the schema. Karapace sorts keys, so their order cannot count then."""
+    """It is set if another registry may have printed it. Karapace sorts keys, so their order cannot count then."""
     resolved: bytes = b""
     """It is set for Avro with references, which Java's serializer sends written out."""
 
@@ -146,9 +146,11 @@ def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: boo
 
 
 def _prints(version: Version, schema: Schema) -> Prints:
+    # Karapace's print of a JSON Schema differs from the usual one only in the order of its keys.
+    is_foreign = version.schema != schema.text or (version.language == "JSON" and schema.text == schema.normalized())
     return Prints(
         digest(schema.text),
-        digest(schema.normalized()) if version.schema != schema.text else b"",
+        digest(schema.normalized()) if is_foreign else b"",
         digest(schema.formatted("resolved")) if version.references and version.language == AVRO else b"",
     )
 

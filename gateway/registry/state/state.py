@@ -189,7 +189,9 @@ class State:
             is_deletion = new.deleted and old is not None and old.id == new.id
             if not is_deletion and not self.parser.is_respelled(known, new):
                 self._rejected[raw_key] = new
-                return f"the id {new.id} belongs to another schema, version {known.version} of {known.subject!r}: {new!r}"
+                return (
+                    f"the id {new.id} belongs to another schema, version {known.version} of {known.subject!r}: {new!r}"
+                )
         self._rejected.pop(raw_key, None)
         if old is not None and old.id == new.id:
             # Karapace drops metadata and rules as well, so only the deletion counts.

@@ -26,7 +26,7 @@ def value(subject: str, id: int, body: dict[str, str], **more: object) -> dict[s
 
 
 def as_karapace_prints(body: dict[str, str]) -> dict[str, str]:
-    return {**body, "schema": json.dumps(json.loads(body["schema"]), sort_keys=True)}
+    return {**body, "schema": json.dumps(json.loads(body["schema"]), sort_keys=True, separators=(",", ":"))}
 
 
 def test_records_have_confluents_bytes(registry: InMemory) -> None:
@@ -83,6 +83,12 @@ def test_karapaces_print_of_a_schema_is_the_same_schema(registry: InMemory) -> N
     assert registry.write(key("ours"), value("ours", 2, as_karapace_prints(ONE), deleted=True)) is None
     assert registry.get("/subjects") == ["both", "theirs"]
     assert registry.get("/schemas/ids/2") == {**ONE, "metadata": {"properties": {"a": "b"}}}
+
+
+def test_a_json_schema_with_sorted_keys_is_found_in_any_order(registry: InMemory) -> None:
+    body = {"schemaType": "JSON", "schema": '{"type":"object","properties":{"b":{},"a":{}}}'}
+    registry.write(key("theirs"), value("theirs", 1, as_karapace_prints(body)))
+    assert registry.register("theirs", body) == registry.ask("POST", "/subjects/theirs", body)["id"] == 1
 
 
 @pytest.mark.parametrize("subject", ["a", "b"])

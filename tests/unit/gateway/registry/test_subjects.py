@@ -55,6 +55,7 @@ def test_new_clients_get_the_fields_of_version_8(registry: InMemory) -> None:
         "subject": "a", "version": 1, "guid": guid, "schemaType": "AVRO", "maxId": 1,
         **STRING,
     }
+    assert registry.ask("POST", "/subjects/a/versions", STRING, {"user-agent": "franz-go"}) == answer
     assert registry.ask("POST", "/subjects/a/versions", STRING) == {"id": 1}
 
 
