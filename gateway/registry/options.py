@@ -22,6 +22,7 @@ _SPELLINGS: Final = {
     "rebalance_timeout_ms": ("kafkagroup.rebalance.timeout.ms",),
     "timeout_ms": ("kafkastore.init.timeout.ms",),
     "level": ("schema.compatibility.level", "avro.compatibility.level"),
+    "validates_new_schemas": ("schema.validate.new.schemas",),
     "has_mutable_modes": ("mode.mutability",),
 }
 """The keys of each field. The first one that is set counts."""
@@ -40,6 +41,7 @@ class Options(NamedTuple):
     timeout_ms: int = 20_000
     """A request waits so long for the topic and for a leader. That outlasts the session of a leader that was killed."""
     level: str = "BACKWARD"
+    validates_new_schemas: bool = True
     has_mutable_modes: bool = True
     topic_configs: Mapping[str, str] = {}
 

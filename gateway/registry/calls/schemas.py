@@ -42,9 +42,7 @@ def _uses(call: Call) -> list[tuple[str, int]]:
     found = _found(call)
     uses = call.state.uses(context_of(found.subject), found.id)
     with_deleted = call.with_deleted
-    return sorted(
-        (subject, each.version) for subject in uses for each in uses[subject] if with_deleted or not each.deleted
-    )
+    return [(subject, each.version) for subject in uses for each in uses[subject] if with_deleted or not each.deleted]
 
 
 def versions(call: Call) -> list[dict[str, Any]]:

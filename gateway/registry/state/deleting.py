@@ -67,7 +67,7 @@ def delete_version(state: State, subject: str, number: int, is_permanent: bool) 
         raise missing(state, subject, True, errors.no_version(number))
     name = f"Subject '{subject}' Version {version.version}"
     if version.deleted and not is_permanent:
-        raise ApiError(errors.VERSION_SOFT_DELETED, f"{name} was soft deleted.{_PERMANENTLY}")
+        raise ApiError(errors.VERSION_SOFT_DELETED, f"{name} was soft deleted. {_PERMANENTLY}")
     check_writable(state, subject)
     check_unreferenced(state, [version], is_permanent)
     if not is_permanent:

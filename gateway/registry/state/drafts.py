@@ -54,6 +54,7 @@ class Draft:
             raise invalid_schema("Empty schema: the request needs the field `schema`.")
         self._state = state
         self.config = state.config_in(subject)
+        is_new = is_new and self.config.validate_new_schemas is not False
         raw = Version(
             subject=subject,
             version=0,

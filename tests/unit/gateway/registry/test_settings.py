@@ -57,6 +57,13 @@ def test_errors_have_confluents_codes(registry: InMemory, method: str, path: str
     assert registry.code(method, path, body) == code
 
 
+def test_a_wrong_default_passes_where_new_schemas_are_not_validated(registry: InMemory) -> None:
+    wrong = {"schema": ONE["schema"].replace(":0", ':"null"')}
+    assert registry.code("POST", "/subjects/a/versions", wrong) == 42201
+    registry.ask("PUT", "/config/a", {"validateNewSchemas": False})
+    assert registry.register("a", wrong) == 1
+
+
 def test_read_only_refuses_changes_and_finds_known_schemas(registry: InMemory) -> None:
     registry.register("a", ONE)
     assert registry.ask("PUT", "/mode", {"mode": "readonly"}) == {"mode": "READONLY"}
