@@ -36,9 +36,6 @@ def test_a_follower_forwards_and_takes_over(tmp_path: Path) -> None:
         status, error = second.ask("POST", "/subjects/a%2Fb/versions", {"schema": '"int"'})
         assert (status, error["error_code"]) == (409, 409)
         assert second.ask("DELETE", "/contexts/.empty") == (204, None)
-        assert (
-            second.ask("PUT", "/config", {"compatibility": "NONE"}, {"X-Forward": "true"}).json["error_code"] == 50004
-        )
 
         first.send(signal.SIGSTOP)
         assert second.register("b", ONE) == 21
@@ -58,3 +55,4 @@ def test_an_ineligible_registry_reads_and_never_leads(
         with running_registry(tmp_path, node.bootstrap, alone, high) as leader:
             assert reader.register("a", ONE) == 1
             assert follows(reader, leader)
+            assert reader.ask("DELETE", "/subjects/a", None, {"X-Forward": "true"}).json["error_code"] == 50004
