@@ -217,7 +217,8 @@ class Member:
         self._asked_s = self._asked_s or time.monotonic()
         answer = await self._connection.ask(request, 1, ConsumerGroupHeartbeatResponse)
         self._check(answer.error_code)
-        group.longest_wait_s = max(group.longest_wait_s, time.monotonic() - self._asked_s)
+        waited_s = time.monotonic() - self._asked_s
+        group.longest_wait_s = max(group.longest_wait_s, waited_s)
         self._asked_s, self._reported = None, owned
         if answer.assignment is not None:
             self._assigned = []
@@ -225,7 +226,7 @@ class Member:
                 self._topic_id, self._assigned = topic.topic_id, sorted(topic.partitions)
         if answer.assignment is not None or answer.member_epoch != self.epoch:
             self.epoch = answer.member_epoch
-            group.history.assigned(self.id, self.epoch, self._assigned, time.monotonic())
+            group.history.assigned(self.id, self.epoch, self._assigned, time.monotonic(), waited_s)
         return answer.heartbeat_interval_ms / 1000
 
     async def _reconcile(self) -> None:
