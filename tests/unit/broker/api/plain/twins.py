@@ -135,19 +135,31 @@ class Twin:
         """Produces while a fetch waits. Returns both answers, and whether the fetch had to wait until its time was
         up."""
         await self._start(1, waiting)
-        await self._start(0, produced)
+        await self._send(0, produced)
+        # The two ways take different numbers of turns, so the follower waits until the append has woken the fetch.
+        await self._let_wake()
+        self._follow()
         answer = await self._answer(0)
-        for _ in range(TURNS_TO_WAKE):
-            if self._lines[1].is_answered:
-                break
-            await asyncio.sleep(0)
+        await self._let_wake()
         has_expired = self._end_waits()
         return await self._answer(1), answer, has_expired
 
     async def _start(self, index: int, frame: bytes, *, refuses: bool = False) -> None:
-        """Sends a request, and has the follower fetch all that it has appended."""
+        await self._send(index, frame)
+        self._follow(refuses=refuses)
+
+    async def _send(self, index: int, frame: bytes) -> None:
         self._lines[index].send(frame)
         await self._lines[index].settle()
+
+    async def _let_wake(self) -> None:
+        for _ in range(TURNS_TO_WAKE):
+            if self._lines[1].is_answered:
+                break
+            await asyncio.sleep(0)
+
+    def _follow(self, *, refuses: bool = False) -> None:
+        """Has the follower fetch all that the node has appended."""
         for replica in self._followed:
             if refuses:
                 replica.high_watermark_waiters.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
