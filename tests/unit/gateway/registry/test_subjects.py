@@ -52,7 +52,11 @@ def test_new_clients_get_the_fields_of_version_8(registry: InMemory) -> None:
     assert registry.get(f"/schemas/guids/{guid.upper()}") == {"guid": guid, **STRING}
     assert registry.get(f"/schemas/guids/{guid}/ids") == [{"context": ".", "id": 1}]
     assert registry.ask("GET", "/schemas/ids/1?subject=a&fetchMaxId=true", None, NEW_CLIENT) == {
-        "subject": "a", "version": 1, "guid": guid, "schemaType": "AVRO", "maxId": 1,
+        "subject": "a",
+        "version": 1,
+        "guid": guid,
+        "schemaType": "AVRO",
+        "maxId": 1,
         **STRING,
     }
     assert registry.ask("POST", "/subjects/a/versions", STRING, {"user-agent": "franz-go"}) == answer
