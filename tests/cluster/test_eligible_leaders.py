@@ -47,9 +47,21 @@ def die_in_turn(cluster: Cluster, load: RecordedLoad) -> None:
     go_on(load)
 
 
-@pytest.mark.parametrize("times", [1, pytest.param(10, marks=pytest.mark.long)])
-def test_no_replica_leads_that_lacks_acknowledged_records(tmp_path: Path, times: int) -> None:
-    with running_cluster(Cluster(tmp_path, ROLES, {"auto.leader.rebalance.enable": "false"})) as cluster:
+@pytest.mark.parametrize(
+    ("times", "of_kafka"),
+    [
+        (1, None),
+        pytest.param(10, None, marks=pytest.mark.long),
+        pytest.param(1, CONTROLLER, marks=pytest.mark.long),
+        pytest.param(1, BROKER, marks=pytest.mark.long),
+    ],
+)
+def test_no_replica_leads_that_lacks_acknowledged_records(tmp_path: Path, times: int, of_kafka: str | None) -> None:
+    """Apache Kafka has the role `of_kafka`."""
+    cluster = Cluster(tmp_path, ROLES, {"auto.leader.rebalance.enable": "false"})
+    for node in cluster.nodes.values():
+        node.is_kafka = node.roles == of_kafka
+    with running_cluster(cluster):
         admin = admin_of(*cluster.brokers)
         wait_until(lambda: alive(admin) == {1, 2, 3}, "all brokers are alive")
         create(admin, "t", 1, min_insync_replicas="2")

@@ -18,6 +18,7 @@ from commands.exits import OK
 from protocol.ids import uuid_to_string
 from tests.support.apache_kafka import CLUSTER_ID
 from tests.support.files_check import assert_sound
+from tests.support.kafka_peer import java_command, logger_jar
 from tests.support.netns import Network
 from tests.support.node import ROOT, START_DEADLINE_S, STOP_DEADLINE_S, NodeFailed
 from tests.support.ports import free_ports
@@ -49,6 +50,8 @@ class ClusterNode:
         self.port, self.controller_port = free_ports(2)
         self.extra = dict(extra)
         self.flags: Sequence[str] = ()  # of `serve`
+        self.is_kafka = False
+        """Whether Apache Kafka runs on this node's files."""
         self.process: subprocess.Popen[bytes] | None = None
         self._is_asked_to_stop = False
 
@@ -112,6 +115,8 @@ class ClusterNode:
             self._offset = log.tell()
             on_host = [] if self.cluster.network is None else self.cluster.network.run_in(self.id)
             serve = [sys.executable, "-m", "broker", "serve", "--no-environment", *self.flags]
+            if self.is_kafka:
+                serve = java_command("kafka.Kafka", first=[logger_jar()], heap="512m", with_programs=False)
             self.process = subprocess.Popen(
                 [*on_host, *serve, str(self.properties_file)],
                 cwd=ROOT,
@@ -154,7 +159,9 @@ class ClusterNode:
 
     def stop(self) -> None:
         code = self._end(signal.SIGTERM)
-        assert code == 0, f"node {self.id}: exit code {code}\n{self.log_text()[-4000:]}"
+        assert code == (128 + signal.SIGTERM if self.is_kafka else 0), (
+            f"node {self.id}: exit code {code}\n{self.log_text()[-4000:]}"
+        )
 
     def check_files(self) -> None:
         """As `barnabas fsck` does, while the node does not run."""
