@@ -126,6 +126,11 @@ class Registry:
         places = self._ask(list[_Place], "GET", f"/schemas/ids/{schema_id}/versions")
         return sorted((each.subject, each.version) for each in places)
 
+    def cluster_id(self) -> str | None:
+        """Returns the id of the Kafka cluster that keeps the schemas."""
+        found = self._ask(dict[str, Any], "GET", "/v1/metadata/id").get("id")
+        return found if isinstance(found, str) and found else None
+
     def subjects(self, *, deleted: bool = False) -> list[str]:
         """With `deleted`, soft-deleted subjects are included."""
         return sorted(self._ask(list[str], "GET", "/subjects", deleted=deleted))

@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING, Final
 
 from client.addresses import Address, parse_addresses
 from client.errors import ClientError
-from commands.clusters.arguments import bootstrap_of
+from client.settings import Settings
+from commands.clusters.arguments import bootstrap_of, client_of
 from commands.kafka.connecting import client_properties
+from config.services import REGISTRY
 
 if TYPE_CHECKING:
     from client.schemas.registry import Registry
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 VARIABLE: Final = "BARNABAS_SCHEMA_REGISTRY"
 KEY: Final = "schema.registry.url"
 NODE_PORT: Final = 9092
-REGISTRY_PORT: Final = 8081
+CHECK_S: Final = 3.0
 LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
 NAME_IT: Final = f"name the registry by --schema-registry URL, ${VARIABLE}, or {KEY} in the file of --command-config"
 LOG_IN: Final = (
@@ -33,7 +35,7 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
         "--schema-registry",
         metavar="URL",
         default=argparse.SUPPRESS if is_again else None,
-        help=f"the address of the registry; else ${VARIABLE}, {KEY} in FILE, or that of a local node",
+        help=f"the address of the registry; else ${VARIABLE}, {KEY} in FILE, or port 8081 beside localhost:9092",
     )
 
 
@@ -43,12 +45,12 @@ def usual_url(bootstrap: str) -> str | None:
     A node at another port is another cluster, and the same ids mean other schemas there."""
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == NODE_PORT:
-            return f"http://{Address(host, REGISTRY_PORT)}"
+            return f"http://{Address(host, REGISTRY.port)}"
     return None
 
 
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registry:
-    """Returns a client, which has not connected yet. Raises ClientError if no registry is known."""
+    """Returns a client. Raises ClientError if no registry is known."""
     from client.schemas.access import access_of
     from client.schemas.registry import Registry
 
@@ -58,7 +60,23 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registr
     url = next((each for each in named if each and each.strip()), None) or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
-    return Registry(url, access_of(properties), timeout_s)
+    registry = Registry(url, access_of(properties), timeout_s)
+    if not any(each and each.strip() for each in named):
+        _check_guess(registry, options)
+    return registry
+
+
+def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
+    """Raises ClientError if the registry at the usual port says that it is another cluster's."""
+    try:
+        theirs = registry.cluster_id()
+        with client_of(options, Settings(contact_timeout_s=CHECK_S)) as client:
+            ours = theirs and client.view().cluster_id
+    except ClientError:
+        return  # Not every registry tells its cluster, and the command's own request names any other trouble.
+    if ours and theirs != ours:
+        registry.close()
+        raise ClientError(f"The registry at {registry.url} is that of another cluster ({theirs}): {NAME_IT}")
 
 
 def with_remedy(error: ClientError) -> str:
@@ -67,6 +85,8 @@ def with_remedy(error: ClientError) -> str:
     text = str(error).removesuffix(".")
     if isinstance(error, RegistryDown):
         return f"{text}; start it, or {NAME_IT}"
+    if isinstance(error, RegistryRefused) and error.code == 404:  # A registry's own codes have five digits.
+        return f"{text}: this may be no Schema Registry; {NAME_IT}"
     return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefused) and error.status == 401 else str(error)
 
 

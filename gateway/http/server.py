@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import signal
 import socket
@@ -65,7 +66,8 @@ def _bound(host: str, port: int) -> socket.socket:
             bound.close()
             raise
     except OSError as error:
-        raise ClientError(f"{host}:{port} cannot be listened on: {error.strerror or error}") from None
+        remedy = "; --port N chooses another" if error.errno == errno.EADDRINUSE else ""
+        raise ClientError(f"{host}:{port} cannot be listened on: {error.strerror or error}{remedy}") from None
     return bound
 
 
@@ -116,6 +118,7 @@ class Server(uvicorn.Server):
             ws="none",
             lifespan="off",
             log_config=None,
+            log_level="error",  # Else a client of Kafka at this port fills the log.
             access_log=False,
             server_header=False,
             proxy_headers=False,

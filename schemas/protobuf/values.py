@@ -62,7 +62,8 @@ class Codec:
             LookupError,
             OverflowError,
         ) as error:
-            raise InvalidValue(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.") from None
+            others = " The schema has other messages: name one." if name is None and len(self._names) > 1 else ""
+            raise InvalidValue(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.{others}") from None
 
     def message_of(self, data: bytes) -> str:
         return self._names[_read_indexes(data)[0]]

@@ -17,8 +17,12 @@ from urllib.error import HTTPError
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 import psutil
+import pytest
 
 from barnabas.testing import Broker, Cluster
+from client.errors import ClientError
+from commands.clusters.main import parser_of
+from commands.schemas import finding
 from tests.support.cluster import COMBINED, running_cluster
 from tests.support.image import image_script
 from tests.support.node import ROOT, running_node
@@ -101,6 +105,19 @@ def test_commands_serve_any_cluster() -> None:
             call(f"{rest}/topics/words", {"value_schema": '"string"', "records": [{"value": "one"}]}, AVRO)
         assert [record.value for record in kafka.records("words")] == [b"\0\0\0\0\1\6one"]
         assert call(f"{registry}/subjects") == ["words-value"]
+
+
+def test_a_command_takes_no_registry_of_another_cluster_for_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
+    with Broker() as own, Broker() as other:
+        monkeypatch.setattr(finding, "usual_url", lambda bootstrap: own.schema_registry_url)
+        parser = parser_of("schema")
+        with finding.registry_of(parser.parse_args(["list", "-b", own.bootstrap_servers])) as registry:
+            assert registry.subjects() == []
+        with pytest.raises(ClientError, match="is that of another cluster"):
+            finding.registry_of(parser.parse_args(["list", "-b", other.bootstrap_servers]))
+        named = parser.parse_args(["list", "-b", own.bootstrap_servers, "--schema-registry", own.rest_proxy_url])
+        with pytest.raises(ClientError, match="may be no Schema Registry"), finding.asking(named) as registry:
+            registry.subjects()
 
 
 def test_a_secured_node_speaks_https_and_asks_for_logins(tmp_path: Path) -> None:
