@@ -68,7 +68,8 @@ def describe_passwords(client: Client, users: Iterable[str] = ()) -> dict[str, d
     )
 
     wanted = [DescribeUserScramCredentialsRequest.UserName(name=user) for user in users]
-    request = DescribeUserScramCredentialsRequest(users=wanted or None)
+    # Null also means all, but Apache Kafka cannot refuse that, and closes the connection of a user without the right.
+    request = DescribeUserScramCredentialsRequest(users=wanted)
 
     def attempt() -> dict[str, dict[str, int]]:
         answer = client.ask(request, DescribeUserScramCredentialsResponse)
