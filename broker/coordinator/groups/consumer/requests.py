@@ -56,7 +56,7 @@ class ConsumerRequests:
         if request.server_assignor is not None and request.server_assignor not in served:
             raise ApiError(
                 ErrorCode.UNSUPPORTED_ASSIGNOR,
-                f"ServerAssignor {request.server_assignor} is not served. Those that are: {', '.join(served)}.",
+                f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(served)}.",
             )
 
     def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:

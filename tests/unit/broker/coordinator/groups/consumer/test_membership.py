@@ -206,7 +206,7 @@ async def test_the_assignor_that_most_members_ask_for_is_taken() -> None:
     response = now(heartbeat(bench, "a", 3, server_assignor="mine"))
     assert (response.error_code, response.error_message) == (
         ErrorCode.UNSUPPORTED_ASSIGNOR,
-        "ServerAssignor mine is not served. Those that are: uniform, range.",
+        "ServerAssignor mine is not supported. Supported assignors: uniform, range.",
     )
 
 
