@@ -137,6 +137,18 @@ def test_a_partition_is_told_again_after_an_error() -> None:
     assert context.finish(answers(context))[2] == []
 
 
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_partition_is_told_again_after_a_divergence(is_full: bool) -> None:
+    made, _ = sessions()
+    first = request(0, 0, {("a", 0): 1}) if is_full else request(start(made, {("a", 0): 1}), 1)
+    context = open_session(made, first)
+    diverging = answers(context)
+    diverging[0][1].diverging_epoch = FetchResponse.EpochEndOffset(epoch=0, end_offset=1)
+    session_id = context.finish(diverging)[1]
+    context = open_session(made, request(session_id, first.session_epoch + 1))
+    assert len(context.finish(answers(context))[2]) == 1
+
+
 def test_partitions_with_records_go_to_the_end() -> None:
     made, _ = sessions()
     session_id = start(made, {("a", 0): 0, ("a", 1): 0, ("a", 2): 0})
