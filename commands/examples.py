@@ -109,6 +109,7 @@ kafka-broker-api-versions --bootstrap-server localhost:9092
 kafka-cluster cluster-id --bootstrap-server localhost:9092
 kafka-cluster list-endpoints --bootstrap-server localhost:9092
 kafka-cluster unregister --bootstrap-server localhost:9092 --id 3
+kafka-cluster unregister-controller --bootstrap-server localhost:9092 --id 3
 kafka-metadata-quorum --bootstrap-server localhost:9092 describe --status
 kafka-metadata-quorum --bootstrap-controller localhost:9093 --command-config server.properties add-controller
 kafka-metadata-quorum --bootstrap-server localhost:9092 remove-controller -i 3 -d 4L6g3nShT-eMCtK--X86sw
