@@ -116,6 +116,8 @@ class MiniCluster:
         await self.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=partition, **fields), order=order)
 
     def _propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
+        if self.cut_off.intersection(isr).difference(replica.state.isr):
+            return  # Its fetch was on the way when it was cut off.
         replica.state.propose_isr(isr)
         if self.commits_proposals:
             epoch = replica.state.partition_epoch

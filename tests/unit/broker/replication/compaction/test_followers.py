@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from tests.support.waiting import until
 from tests.unit.broker.mini_cluster import mini_cluster
 from tests.unit.broker.mini_node import connected
 from tests.unit.broker.replication.compaction.cleaning import COMPACTED, KEYS, PROPERTIES, Cleaning, fill, latest, read
 
 
-async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path) -> None:
     properties = {**PROPERTIES, "replica.fetch.wait.max.ms": "50"}
     async with mini_cluster(tmp_path, 2, properties=properties) as cluster:
         await cluster.create_topic("t", replicas=(1, 2), configs=COMPACTED)
@@ -22,8 +20,6 @@ async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path, monkey
             await until(lambda: cluster.replica(2, "t").log.high_watermark == 10)
             # The other one stands still in the middle of what will be gone.
             cluster.cut_off.add(2)
-            # A fetch that is on its way already would have it in sync again, and produces would wait for it.
-            monkeypatch.setattr(cluster.nodes[1].replicas, "_propose_isr", lambda replica, isr: None)
             await cluster.change("t", isr=[1])
             await fill(client, "t", 50)
             cleans[1].cleaner.start()
