@@ -27,8 +27,7 @@ class Decoding:
         """Raises ClientError if `--decode` asks for it and no registry is known."""
         self._options = options
         self._warned: set[str] = set()
-        if options.decode:
-            registry_of(options)
+        self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
     def before(self, print_records: Print) -> Print:
         return lambda records: print_records(_DecodedRecords(records, self))
@@ -49,7 +48,8 @@ class Decoding:
         from client.schemas.serde import Serde
 
         try:
-            return Serde(registry_of(self._options, TIMEOUT_S), lambda error: self._warn(with_remedy(error)))
+            registry = self._registry or registry_of(self._options, TIMEOUT_S)
+            return Serde(registry, lambda error: self._warn(with_remedy(error)))
         except ClientError as error:
             self._warn(str(error))
             return None

@@ -57,11 +57,12 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registr
     bootstrap = bootstrap_of(options)
     properties = client_properties(*filter(None, [options.command_config]), servers=bootstrap)
     named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(KEY))
-    url = next((each for each in named if each and each.strip()), None) or usual_url(bootstrap)
+    told = next((each for each in named if each and each.strip()), None)
+    url = told or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
     registry = Registry(url, access_of(properties), timeout_s)
-    if not any(each and each.strip() for each in named):
+    if told is None:
         _check_guess(registry, options)
     return registry
 
