@@ -8,14 +8,16 @@ member still has is given to no other. Counterpart: ConsumerGroup.
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.records import group_tombstones, replacement
-from broker.coordinator.groups.group import MEMBER_EPOCH_VERSION, GroupKind, MemberIdentity
+from broker.coordinator.groups.group import GroupKind
+from broker.coordinator.groups.modern.assignments import Partitions
+from broker.coordinator.groups.modern.committing_group import CommittingGroup
 from broker.coordinator.groups.modern.members import JOINING_EPOCH
 from broker.coordinator.groups.modern.modern_group import ModernGroup
 from broker.coordinator.groups.modern.tally import Tally
@@ -40,13 +42,11 @@ class ResolvedPattern(NamedTuple):
 NOT_RESOLVED: Final = ResolvedPattern(frozenset(), -1, 0)
 
 
-class ConsumerGroup(ModernGroup[ConsumerMember]):
+class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember, Partitions]):
     def __init__(self, group_id: str, topics: Topics, settings: GroupSettings) -> None:
         super().__init__(group_id)
         self._settings = settings
         self._all_topics = topics
-        self.static_members: dict[str, str] = {}
-        """The member ids by group instance id."""
         self.owners: dict[Uuid, dict[int, str]] = {}
         """The member that has a partition, or has not given it up yet."""
         self.patterns: dict[str, ResolvedPattern] = {}
@@ -70,8 +70,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             for owned in (member.assigned, member.revoking):
                 for topic_id, partitions in owned.items():
                     self.owners.setdefault(topic_id, {}).update(dict.fromkeys(partitions, member.member_id))
-        if member.instance_id is not None:
-            self.static_members[member.instance_id] = member.member_id
+        self._note_instance_id(before, member)
 
     def remove(self, member_id: str) -> None:
         member = self.members.pop(member_id, None)
@@ -79,8 +78,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             return
         self._count(member, None)
         self._release(member)
-        if member.instance_id is not None and self.static_members.get(member.instance_id) == member_id:
-            del self.static_members[member.instance_id]
+        self._note_instance_id(member, None)
 
     def put_pattern(self, pattern: str, resolved: ResolvedPattern | None) -> None:
         before = self.patterns.pop(pattern, NOT_RESOLVED)
@@ -117,7 +115,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     def hard_state(self) -> tuple[object, ...]:
         return (
             *super().hard_state(),
-            self.static_members,
             self.owners,
             self.patterns,
             self.pattern_subscribers,
@@ -136,16 +133,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     @property
     def protocol_type(self) -> str:
         return "consumer"
-
-    @property
-    def may_expire(self) -> bool:
-        return True
-
-    def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """As in a classic group, retention does not begin before the group is empty: the last record of its epoch is
-        from when the last member left. Kafka goes by the age of the offset alone. So what a group had read a while ago,
-        from topics where nothing happens, would be lost before its applications are back."""
-        return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 
     def is_subscribed_to(self, topic: str) -> bool:
         """Whether members may use the topic. A pattern that is not resolved yet may match any."""
@@ -188,32 +175,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
                 names.remove(resolved.topics)
         return frozenset(names)
 
-    def static_member(self, instance_id: str) -> ConsumerMember | None:
-        member_id = self.static_members.get(instance_id)
-        return None if member_id is None else self.members[member_id]
-
-    def member(self, member_id: str) -> ConsumerMember:
-        member = self.members.get(member_id)
-        if member is None:
-            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}.")
-        return member
-
-    def checked_member(
-        self, member_id: str, instance_id: str | None, *, is_administrator: bool = False
-    ) -> ConsumerMember:
-        """Returns the member, which has to hold the instance id if one is given. An administrator need not know the
-        member id that belongs to it."""
-        if instance_id is None:
-            return self.member(member_id)
-        member = self.static_member(instance_id)
-        if member is None:
-            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {self.group_id} has no member {instance_id}.")
-        if member.member_id != member_id and not (is_administrator and not member_id):
-            raise ApiError(
-                ErrorCode.FENCED_INSTANCE_ID, f"Member {member.member_id} has the instance id {instance_id} now."
-            )
-        return member
-
     def renamed(self, member: ConsumerMember, member_id: str, new: list[CoordinatorRecord]) -> ConsumerMember:
         """Returns a static member that is back, and has another id now. It keeps what it is to have, by the records
         that go to `new`."""
@@ -252,58 +213,16 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
 
     # ---- who may do what
 
-    def check_room(self, member_id: str, instance_id: str | None) -> None:
-        """Refuses a new member that would be one too many."""
-        size_max = self._settings.consumer_group_size_max
-        is_known = member_id in self.members or instance_id in self.static_members
-        if not is_known and len(self.members) >= size_max:
-            raise ApiError(
-                ErrorCode.GROUP_MAX_SIZE_REACHED, f"Group {self.group_id} has reached its limit of {size_max} members."
-            )
-
     def check_classic_join(self) -> None:
         """Refuses nobody here. Where there are members, `ClassicMembers` answers."""
 
-    def check_delete_offsets(self) -> None:
-        """Refuses nobody here: `is_subscribed_to` says which topics are in use."""
-
-    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
-        if member.epoch < 0 and self.is_empty:
-            return
-        known = self.member(member.member_id)
-        if known.classic is None and api_version < MEMBER_EPOCH_VERSION:
-            raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
-        self._check_epoch_of_commit(known, member.epoch, partitions)
-
-    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
-        if member.epoch < 0 and (self.is_empty or (not member.member_id and member.group_instance_id is None)):
-            return
-        self._check_epoch_of_commit(self.member(member.member_id), member.epoch, partitions)
-
-    def _check_epoch_of_commit(self, member: ConsumerMember, epoch: int, partitions: Iterable[TopicPartition]) -> None:
-        """Refuses an epoch that is not the member's own. An older one is good for partitions that the member has had
-        since then: it may not have heard of its new epoch yet."""
-        if epoch == member.epoch:
-            return
-        if epoch < member.epoch and all(self._has_had(member, epoch, each) for each in partitions):
-            return
-        raise _stale(member)
+    def _is_classic(self, member: ConsumerMember) -> bool:
+        return member.classic is not None
 
     def _has_had(self, member: ConsumerMember, epoch: int, partition: TopicPartition) -> bool:
         topic = self._all_topics.image.by_name.get(partition.topic)
         since = None if topic is None else member.owned_since(topic.id, partition.partition)
         return since is not None and epoch >= since
-
-    def check_fetch(self, member_id: str | None, epoch: int) -> None:
-        if member_id is None and epoch < 0:
-            return
-        member = self.member(member_id or "")
-        if epoch != member.epoch:
-            raise _stale(member)
-
-
-def _stale(member: ConsumerMember) -> ApiError:
-    return ApiError(ErrorCode.STALE_MEMBER_EPOCH if member.classic is None else ErrorCode.ILLEGAL_GENERATION)
 
 
 def _is_same_subscription(gone: Collection[ConsumerMember], come: ConsumerMember, group: ConsumerGroup) -> bool:

@@ -65,7 +65,7 @@ class Heartbeats:
             return self._leave(request)
         new: list[CoordinatorRecord] = []
         group = self._group(request, new)
-        group.check_room(request.member_id, request.instance_id)
+        group.check_room(request.member_id, request.instance_id, self._settings.consumer_group_size_max)
         member_id = request.member_id or self._new_id()
         before, present = self._member(group, member_id, request, new)
         change = Change(before, _updated(before, client, request), present)

@@ -107,7 +107,8 @@ class Rebalances:
         self, group: ConsumerGroup, change: Change, epoch: int, now_ms: int, new: list[CoordinatorRecord]
     ) -> Target:
         member, present = change.after, change.present
-        if group.assignment_epoch >= epoch or not self._may_assign(group, now_ms):
+        interval_ms = self._settings.timings(group.group_id).assignment_interval_ms
+        if group.assignment_epoch >= epoch or not group.may_assign(now_ms, interval_ms):
             partitions = NOTHING_ASSIGNED if present is None else group.target.get(present.member_id, NOTHING_ASSIGNED)
             return Target(group.assignment_epoch, partitions)
         name = group.preferred_assignor_after(present, member, self.default_assignor)
@@ -125,11 +126,6 @@ class Rebalances:
             assignor.name,
         )
         return Target(epoch, assigned[member.member_id])
-
-    def _may_assign(self, group: ConsumerGroup, now_ms: int) -> bool:
-        """Whether the last assignment is long enough ago. A clock that was set back does not make the group wait."""
-        interval_ms = self._settings.timings(group.group_id).assignment_interval_ms
-        return not (group.assigned_ms and 0 <= now_ms - group.assigned_ms < interval_ms)
 
 
 def _why(change: Change) -> str:

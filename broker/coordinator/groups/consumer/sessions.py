@@ -20,10 +20,10 @@ from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.migration import downgraded, may_downgrade
-from broker.coordinator.groups.modern.members import MemberState
+from broker.coordinator.groups.modern.deadlines import REVOCATION, SESSION, Deadlines
 from broker.coordinator.groups.modern.topics import Topics
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 
@@ -31,7 +31,8 @@ logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-_KEYS: Final = ("consumer-session", "consumer-revocation", "consumer-join", "consumer-sync")
+_JOIN: Final = "join"
+_SYNC: Final = "sync"
 
 
 class Sessions:
@@ -48,8 +49,9 @@ class Sessions:
         self._topics = topics
         self._settings = settings
         self._timers = timers
-        self._joining: set[TimerKey] = set()
-        """The timers of members that were told to join. Being told again does not give them more time."""
+        self._deadlines = Deadlines("consumer", groups, timers, self._expire)
+        self._joining: set[tuple[str, str]] = set()
+        """The groups and ids of members that were told to join. Being told again does not give them more time."""
 
     def open(self, group_id: str, member: ConsumerMember) -> None:
         """Begins the deadlines of a member that this coordinator has not heard of yet."""
@@ -62,55 +64,33 @@ class Sessions:
             timeout_ms = self._settings.timings(group_id).session_timeout_ms
         else:
             timeout_ms = member.classic.session_timeout_ms
-        self._await(("consumer-session", group_id, member.member_id), timeout_ms, "has fallen silent")
+        self._deadlines.prolong(group_id, member.member_id, timeout_ms)
 
     def await_revocation(self, group_id: str, member: ConsumerMember) -> None:
         """Gives a member time to give up partitions, if it has to."""
-        key = "consumer-revocation", group_id, member.member_id
-        if member.state is not MemberState.UNREVOKED_PARTITIONS or member.classic is not None:
-            self._timers.cancel(key)
-            return
-        member_id, epoch = member.member_id, member.epoch
-
-        def on_timeout(_: int) -> Outcome[None]:
-            group = self._groups.get(group_id)
-            present = None if group is None else group.members.get(member_id)
-            if present is None or present.epoch != epoch:
-                return NOTHING
-            return self._expire(group_id, member_id, "has not given up its partitions in time")
-
-        self._timers.schedule(key, member.rebalance_timeout_ms, on_timeout)
+        if member.classic is None:
+            self._deadlines.await_revocation(group_id, member, member.rebalance_timeout_ms, "partitions")
+        else:
+            self._deadlines.cancel(group_id, member.member_id, REVOCATION)
 
     def await_join(self, group_id: str, member: ConsumerMember) -> None:
         """Gives a classic member, which is told to join, time to do so."""
-        key = "consumer-join", group_id, member.member_id
-        if key not in self._joining:
-            self._joining.add(key)
-            self._await(key, member.rebalance_timeout_ms, "has not joined in time")
+        if (group_id, member.member_id) not in self._joining:
+            self._joining.add((group_id, member.member_id))
+            timeout_ms = member.rebalance_timeout_ms
+            self._deadlines.set(_JOIN, group_id, member.member_id, timeout_ms, "has not joined in time")
 
     def await_sync(self, group_id: str, member: ConsumerMember) -> None:
         """Gives a classic member, which has joined, time to ask for its partitions."""
-        self._cancel(("consumer-join", group_id, member.member_id))
-        self._await(("consumer-sync", group_id, member.member_id), member.rebalance_timeout_ms, "sent no SyncGroup")
+        self._joining.discard((group_id, member.member_id))
+        self._deadlines.cancel(group_id, member.member_id, _JOIN)
+        self._deadlines.set(_SYNC, group_id, member.member_id, member.rebalance_timeout_ms, "sent no SyncGroup")
 
     def end_sync(self, group_id: str, member: ConsumerMember) -> None:
-        self._cancel(("consumer-sync", group_id, member.member_id))
+        self._deadlines.cancel(group_id, member.member_id, _SYNC)
 
-    def _await(self, key: tuple[str, str, str], timeout_ms: int, reason: str) -> None:
-        _, group_id, member_id = key
-        self._timers.schedule(key, timeout_ms, lambda _: self._expire(group_id, member_id, reason))
-
-    def _cancel(self, key: TimerKey) -> None:
-        self._joining.discard(key)
-        self._timers.cancel(key)
-
-    def _expire(self, group_id: str, member_id: str, reason: str) -> Outcome[None]:
-        group = self._groups.get(group_id)
-        member = None if group is None else group.members.get(member_id)
-        if group is None or member is None:
-            return NOTHING
-        logger.info("group %s: member %s %s and is removed", group_id, member_id, reason)
-        return self.remove(group, [member], None, reason)
+    def _expire(self, group: ConsumerGroup, member_id: str, reason: str) -> Outcome[None]:
+        return self.remove(group, [group.members[member_id]], None, reason)
 
     def remove(
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, reason: str = "has left"
@@ -141,8 +121,8 @@ class Sessions:
         return Outcome(reply, new, saw=(group_id,), on_done=on_done)
 
     def _end(self, group_id: str, member_id: str) -> None:
-        for name in _KEYS:
-            self._cancel((name, group_id, member_id))
+        self._joining.discard((group_id, member_id))
+        self._deadlines.cancel(group_id, member_id, SESSION, REVOCATION, _JOIN, _SYNC)
 
     # ---- the end of the new protocol in a group
 

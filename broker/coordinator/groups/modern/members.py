@@ -35,7 +35,7 @@ class MemberState(IntEnum):
         return cls.UNKNOWN
 
 
-class ModernMember(msgspec.Struct, frozen=True, kw_only=True):
+class MemberWithEpoch(msgspec.Struct, frozen=True, kw_only=True):
     member_id: str
     epoch: int = JOINING_EPOCH
     previous_epoch: int = -1
@@ -44,9 +44,14 @@ class ModernMember(msgspec.Struct, frozen=True, kw_only=True):
     rack_id: str | None = None
     client_id: str = ""
     client_host: str = ""
-    topics: frozenset[str] = frozenset()
-    """The names that it subscribes to."""
-    assigned: OwnedPartitions = {}
 
     def is_reconciled_to(self, assignment_epoch: int) -> bool:
         return self.state is MemberState.STABLE and self.epoch == assignment_epoch
+
+
+class ModernMember(MemberWithEpoch, frozen=True, kw_only=True):
+    """A member that subscribes to topics. One of a streams group has tasks instead."""
+
+    topics: frozenset[str] = frozenset()
+    """The names that it subscribes to."""
+    assigned: OwnedPartitions = {}

@@ -18,19 +18,24 @@ from collections.abc import Iterable
 from typing import Final, Generic, TypeVar
 
 from broker.coordinator.groups.modern.assignments import Partitions
-from broker.coordinator.groups.modern.members import ModernMember
+from broker.coordinator.groups.modern.members import MemberWithEpoch, ModernMember
 from broker.coordinator.groups.modern.tally import Tally
 from broker.coordinator.groups.modern.topics import Topics
 from broker.metadata.image import TopicsImage
+from protocol.errors import ApiError, ErrorCode
 
+E = TypeVar("E", bound=MemberWithEpoch)
 M = TypeVar("M", bound=ModernMember)
+T = TypeVar("T")
 
 FIRST_EPOCH: Final = 1
 NO_ASSIGNMENT_EPOCH: Final = -1
 NOTHING_ASSIGNED: Final[Partitions] = {}
 
 
-class ModernGroup(Generic[M]):
+class GroupWithEpochs(Generic[E, T]):
+    """`E` is the type of the members, and `T` that of one member's target assignment."""
+
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
         self.epoch = FIRST_EPOCH
@@ -38,33 +43,15 @@ class ModernGroup(Generic[M]):
         """The hash of the topics as of the epoch."""
         self.recorded_ms = 0
         """The timestamp of the record of the epoch. There is a new one with each change of the members."""
-        self.members: dict[str, M] = {}
-        self.target: dict[str, Partitions] = {}
+        self.members: dict[str, E] = {}
+        self.target: dict[str, T] = {}
         self.assignment_epoch = FIRST_EPOCH
         """The epoch that the target assignment is for."""
         self.assigned_ms = 0
         """When the target assignment was computed. 0 if that is not known."""
         self.last_rebalance: tuple[int, str] | None = None
         """When the epoch has begun, and why. It is soft state, for people who ask."""
-        self.subscribers = Tally()
-        """How many subscriptions have each topic."""
-        self._topics: frozenset[str] | None = None
         self._last_hash: tuple[TopicsImage, frozenset[str], int] | None = None
-
-    @property
-    def topics(self) -> frozenset[str]:
-        """The names of all topics that members subscribe to."""
-        if self._topics is None:
-            self._topics = frozenset(self.subscribers)
-        return self._topics
-
-    def count_subscription(self, before: Iterable[str], after: Iterable[str]) -> None:
-        count = len(self.subscribers)
-        self.subscribers.add(after)
-        is_same = len(self.subscribers) == count
-        self.subscribers.remove(before)
-        if not is_same or len(self.subscribers) != count:
-            self._topics = None
 
     def hash_of(self, names: frozenset[str], topics: Topics) -> int:
         """Returns the hash of the metadata of some topics. That of the same ones as last time is known, as long as the
@@ -87,6 +74,16 @@ class ModernGroup(Generic[M]):
     def is_empty(self) -> bool:
         return not self.members
 
+    def member(self, member_id: str) -> E:
+        member = self.members.get(member_id)
+        if member is None:
+            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}.")
+        return member
+
+    def may_assign(self, now_ms: int, interval_ms: int) -> bool:
+        """Whether the last assignment is long enough ago. A clock that was set back does not make the group wait."""
+        return not (self.assigned_ms and 0 <= now_ms - self.assigned_ms < interval_ms)
+
     def hard_state(self) -> tuple[object, ...]:
         return (
             self.epoch,
@@ -96,5 +93,32 @@ class ModernGroup(Generic[M]):
             self.target,
             self.assignment_epoch,
             self.assigned_ms,
-            self.subscribers,
         )
+
+
+class ModernGroup(GroupWithEpochs[M, Partitions]):
+    """A group whose members subscribe to topics."""
+
+    def __init__(self, group_id: str) -> None:
+        super().__init__(group_id)
+        self.subscribers = Tally()
+        """How many subscriptions have each topic."""
+        self._topics: frozenset[str] | None = None
+
+    @property
+    def topics(self) -> frozenset[str]:
+        """The names of all topics that members subscribe to."""
+        if self._topics is None:
+            self._topics = frozenset(self.subscribers)
+        return self._topics
+
+    def count_subscription(self, before: Iterable[str], after: Iterable[str]) -> None:
+        count = len(self.subscribers)
+        self.subscribers.add(after)
+        is_same = len(self.subscribers) == count
+        self.subscribers.remove(before)
+        if not is_same or len(self.subscribers) != count:
+            self._topics = None
+
+    def hard_state(self) -> tuple[object, ...]:
+        return (*super().hard_state(), self.subscribers)

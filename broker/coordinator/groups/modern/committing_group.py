@@ -1,0 +1,110 @@
+"""What consumer and streams groups have in common beyond their epochs: static members, and offsets that members commit
+under their epoch. Share groups have neither."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from broker.coordinator.groups.group import MEMBER_EPOCH_VERSION, MemberIdentity
+from broker.coordinator.groups.modern.modern_group import E, GroupWithEpochs, T
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import TopicPartition
+
+
+class CommittingGroup(GroupWithEpochs[E, T]):
+    def __init__(self, group_id: str) -> None:
+        super().__init__(group_id)
+        self.static_members: dict[str, str] = {}
+        """The member ids by group instance id."""
+
+    def hard_state(self) -> tuple[object, ...]:
+        return (*super().hard_state(), self.static_members)
+
+    # ---- members
+
+    def _note_instance_id(self, before: E | None, after: E | None) -> None:
+        """Follows a member that comes, changes or goes."""
+        if before is not None and self.static_members.get(before.instance_id or "") == before.member_id:
+            del self.static_members[before.instance_id or ""]
+        if after is not None and after.instance_id is not None:
+            self.static_members[after.instance_id] = after.member_id
+
+    def static_member(self, instance_id: str) -> E | None:
+        member_id = self.static_members.get(instance_id)
+        return None if member_id is None else self.members[member_id]
+
+    def checked_member(self, member_id: str, instance_id: str | None, *, is_administrator: bool = False) -> E:
+        """Returns the member, which has to hold the instance id if one is given. An administrator need not know the
+        member id that belongs to it."""
+        if instance_id is None:
+            return self.member(member_id)
+        member = self.static_member(instance_id)
+        if member is None:
+            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {self.group_id} has no member {instance_id}.")
+        if member.member_id != member_id and not (is_administrator and not member_id):
+            raise ApiError(
+                ErrorCode.FENCED_INSTANCE_ID, f"Member {member.member_id} has the instance id {instance_id} now."
+            )
+        return member
+
+    def check_room(self, member_id: str, instance_id: str | None, size_max: int) -> None:
+        """Refuses a new member that would be one too many."""
+        is_known = member_id in self.members or instance_id in self.static_members
+        if not is_known and len(self.members) >= size_max:
+            raise ApiError(
+                ErrorCode.GROUP_MAX_SIZE_REACHED, f"Group {self.group_id} has reached its limit of {size_max} members."
+            )
+
+    # ---- offsets
+
+    @property
+    def may_expire(self) -> bool:
+        return True
+
+    def retained_since_ms(self, commit_timestamp_ms: int) -> int:
+        """As in a classic group, retention does not begin before the group is empty: the last record of its epoch is
+        from when the last member left. Kafka goes by the age of the offset alone. So what a group had read a while ago,
+        from topics where nothing happens, would be lost before its applications are back."""
+        return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
+
+    def check_delete_offsets(self) -> None:
+        """Refuses nobody here: `is_subscribed_to` says which topics are in use."""
+
+    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
+        if member.epoch < 0 and self.is_empty:
+            return
+        known = self.member(member.member_id)
+        if not self._is_classic(known) and api_version < MEMBER_EPOCH_VERSION:
+            raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        self._check_epoch_of_commit(known, member.epoch, partitions)
+
+    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
+        if member.epoch < 0 and (self.is_empty or (not member.member_id and member.group_instance_id is None)):
+            return
+        self._check_epoch_of_commit(self.member(member.member_id), member.epoch, partitions)
+
+    def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
+        """Refuses an epoch that is not the member's own. An older one is good for partitions that the member has had
+        since then: it may not have heard of its new epoch yet."""
+        if epoch == member.epoch:
+            return
+        if epoch < member.epoch and all(self._has_had(member, epoch, each) for each in partitions):
+            return
+        raise self._stale(member)
+
+    def check_fetch(self, member_id: str | None, epoch: int) -> None:
+        if member_id is None and epoch < 0:
+            return
+        member = self.member(member_id or "")
+        if epoch != member.epoch:
+            raise self._stale(member)
+
+    def _stale(self, member: E) -> ApiError:
+        return ApiError(ErrorCode.ILLEGAL_GENERATION if self._is_classic(member) else ErrorCode.STALE_MEMBER_EPOCH)
+
+    def _is_classic(self, member: E) -> bool:
+        return False
+
+    def _has_had(self, member: E, epoch: int, partition: TopicPartition) -> bool:
+        """Whether the member has had the partition ever since that epoch."""
+        raise NotImplementedError
