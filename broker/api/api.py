@@ -98,6 +98,7 @@ CONTROL: Final = "controller_request"
 HEARTBEAT: Final = "broker_heartbeat"
 ACLS: Final = "acl_changes"
 TOKENS: Final = "delegation_token_changes"
+SHARE_STATE: Final = "share_state"
 
 BY_CONTROLLER: Final = frozenset({RAFT, CONTROL, HEARTBEAT, ACLS})
 """Handlers that give requests to `ControllerRequests`. That is where the needs are checked, since requests come there
@@ -315,6 +316,11 @@ TABLE: Final = (
     Api(80, "add_raft_voter", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=RAFT),
     Api(81, "remove_raft_voter", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=RAFT),
     Api(82, "update_raft_voter", at_controllers(_ACT), on_controller=RAFT),
+    Api(83, "initialize_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
+    Api(84, "read_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
+    Api(85, "write_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
+    Api(86, "delete_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
+    Api(87, "read_share_group_state_summary", at_brokers(_ACT), on_broker=SHARE_STATE),
     Api(94, "unregister_controller", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )
 

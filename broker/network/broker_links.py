@@ -1,4 +1,4 @@
-"""Connections that a broker has to others on behalf of transactions: what the configuration says of them.
+"""Connections that a broker has to others on behalf of transactions and share groups.
 
 Counterpart: NetworkUtils.buildNetworkClient, as AddPartitionsToTxnManager and TransactionMarkerChannelManager have it.
 """
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from broker.network.peer import Peer
 
 RECONNECT_BACKOFF_S: Final = 0.05
+SHARE_REQUESTS_IN_FLIGHT: Final = 8
 
 
 class BrokerLinks:
@@ -28,7 +29,9 @@ class BrokerLinks:
         random: Random,
         on_attempt: OnAttempt | None,
         security: Outgoing,
+        in_flight_max: int = 1,
     ) -> None:
+        self._in_flight_max = in_flight_max
         self._security = security
         self._client_id = client_id
         self._config = config
@@ -44,6 +47,7 @@ class BrokerLinks:
             request_timeout_s=self._config.request_timeout_ms / 1000,
             backoff_s=RECONNECT_BACKOFF_S,
             backoff_max_s=RECONNECT_BACKOFF_S,
+            in_flight_max=self._in_flight_max,
             expected=PRODUCE,
             security=self._security,
         )
@@ -70,3 +74,11 @@ def for_markers(
 ) -> BrokerLinks:
     """Links to the brokers that lead partitions. The coordinator has them end its transactions there."""
     return BrokerLinks(f"broker-{config.node_id}-txn-marker-sender", config, clock, random, on_attempt, security)
+
+
+def to_share_coordinators(
+    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
+) -> BrokerLinks:
+    """Links to the brokers that keep the state of share partitions."""
+    client_id = f"broker-{config.node_id}-share-persister"
+    return BrokerLinks(client_id, config, clock, random, on_attempt, security, SHARE_REQUESTS_IN_FLIGHT)

@@ -72,6 +72,16 @@ class CoordinatorLog:
             prepared, self._required_acks, now_ms, AppendOrigin.COORDINATOR, guard, transaction_version
         ).last_offset
 
+    def delete_records(
+        self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
+    ) -> bool:
+        replica = self._led(topic_partition, leader_epoch)
+        if replica.log.recovery_point < synced_offset:
+            self._replicas.request_flush(replica)
+            return False
+        replica.delete_records(offset)
+        return True
+
     def batch_size_max(self, topic_partition: TopicPartition) -> int:
         return self._replicas.replica(*topic_partition).settings.rules.max_message_bytes
 

@@ -71,6 +71,7 @@ class Partition:
     leader_epoch: int = 0
     is_leader: bool = True
     batches: list[bytes] = field(default_factory=list)
+    start_offset: int = 0
     end_offset: int = 0
     high_watermark: int = 0
     listeners: list[HighWatermarkListener] = field(default_factory=list)
@@ -83,6 +84,7 @@ class MemoryLog:
     def __init__(self) -> None:
         self.partitions: dict[TopicPartition, Partition] = {}
         self.is_held = False
+        self.is_synced = True
         self.is_cut_off = False
         self.has_silent_follower = False
         self.held_up: list[Callable[[], None]] | None = None
@@ -134,6 +136,15 @@ class MemoryLog:
             self.advance(topic_partition)
         return partition.end_offset - 1
 
+    def delete_records(
+        self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
+    ) -> bool:
+        partition = self._led(topic_partition, leader_epoch)
+        assert offset <= synced_offset <= partition.high_watermark
+        if self.is_synced:
+            partition.start_offset = offset
+        return self.is_synced
+
     def is_surely_led(self, topic_partition: TopicPartition) -> bool:
         return not (self.is_cut_off or self.has_silent_follower)
 
@@ -148,7 +159,8 @@ class MemoryLog:
         return self._led(topic_partition, leader_epoch).high_watermark
 
     def log_range(self, topic_partition: TopicPartition, leader_epoch: int) -> tuple[int, int]:
-        return 0, self._led(topic_partition, leader_epoch).end_offset
+        partition = self._led(topic_partition, leader_epoch)
+        return partition.start_offset, partition.end_offset
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
         return transactions(self._led(topic_partition, leader_epoch).batches)[0]

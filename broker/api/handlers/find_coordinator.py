@@ -1,11 +1,11 @@
-"""FindCoordinator (API key 10), versions 0-6: the leader of the partition that a group or transactional id hashes to.
+"""FindCoordinator (API key 10), versions 0-6: the leader of the partition that a key hashes to.
 
 Several keys at once from version 4 (KIP-699). The internal topic comes into being when it is first asked for, and the
 answer waits for that. As long as its partition has no leader that the client can reach, it is
 COORDINATOR_NOT_AVAILABLE, and clients ask again.
 
-Share groups (KIP-932) are not served: nobody coordinates them, no topic is made for them, and share partitions get
-INVALID_REQUEST.
+A key is a group id, a transactional id, or a share partition as GROUP:TOPIC_ID:PARTITION (KIP-932). Only brokers ask
+for share partitions, from version 6 on.
 
 Counterpart: KafkaApis.handleFindCoordinatorRequest.
 """
@@ -18,10 +18,11 @@ from typing import Final, NamedTuple, Protocol
 
 from broker.api.handlers.cluster_view import endpoint
 from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.grouping import done, result_of
 from broker.security.needs import REFUSALS
 from protocol.acls import Operation, ResourceType
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
@@ -35,7 +36,7 @@ KEYS_AT_ONCE: Final = 100
 """How many coordinators are found without a look at the clock."""
 
 _RESOURCES: Final = {GROUP: ResourceType.GROUP, TRANSACTION: ResourceType.TRANSACTIONAL_ID}
-_NOBODY: Final[frozenset[str]] = frozenset()
+_TOPICS: Final = {GROUP: GROUP_METADATA_TOPIC, TRANSACTION: TRANSACTION_STATE_TOPIC, SHARE: SHARE_STATE_TOPIC}
 
 
 class Found(NamedTuple):
@@ -60,12 +61,8 @@ def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerR
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no coordinators of type {request.key_type}")
     keys = [request.key] if context.api_version < BATCH_VERSION else request.coordinator_keys
-    if request.key_type == SHARE:
-        if context.api_version >= SHARE_VERSION and keys:
-            context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
-        return done(_answer(request, _NOBODY, context))
-    refused = context.refused(Operation.DESCRIBE, _RESOURCES[request.key_type], keys, str)
-    if refused.issuperset(keys) or context.node.auto_topics.serves(_topic_of(request.key_type)):
+    refused = _refused(request.key_type, keys, context)
+    if refused.issuperset(keys) or context.node.auto_topics.serves(_TOPICS[request.key_type]):
         answer = _answer(request, refused, context)
         return done(answer) if len(keys) <= KEYS_AT_ONCE else result_of(answer, context.node.clock)
     return asyncio.ensure_future(_answer_with_topic(request, refused, context))
@@ -75,17 +72,33 @@ async def _answer_with_topic(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> FindCoordinatorResponse:
     """When there are coordinators, or it takes too long."""
-    topic = _topic_of(request.key_type)
+    topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
     return await result_of(_answer(request, refused, context), context.node.clock)
 
 
-def _topic_of(key_type: int) -> str:
-    return GROUP_METADATA_TOPIC if key_type == GROUP else TRANSACTION_STATE_TOPIC
+def _refused(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
+    """Returns the keys that the sender may not ask for, or that name no share partition."""
+    if key_type != SHARE:
+        return context.refused(Operation.DESCRIBE, _RESOURCES[key_type], keys, str)
+    if context.api_version < SHARE_VERSION or not keys:
+        return frozenset(keys)
+    context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
+    return frozenset(key for key in keys if _share_key(key) is None)
+
+
+def _share_key(text: str) -> str | None:
+    """Returns the key in the one spelling that is hashed."""
+    try:
+        return str(SharePartitionKey.parse(text))
+    except ValueError:
+        return None
 
 
 def _coordinator(key_type: int, context: RequestContext) -> Coordinator:
+    if key_type == SHARE:
+        return context.node.share_coordinator
     return context.node.groups if key_type == GROUP else context.node.transactions
 
 
@@ -120,12 +133,12 @@ def _answer(
 
 def _find(key_type: int, key: str, refused: frozenset[str], context: RequestContext) -> Found:
     if key in refused:
-        return Found(REFUSALS[_RESOURCES[key_type]])
+        return Found(ErrorCode.INVALID_REQUEST if key_type == SHARE else REFUSALS[_RESOURCES[key_type]])
     if key_type == SHARE:
-        return Found(ErrorCode.INVALID_REQUEST, message="share groups are not served yet")
+        key = _share_key(key) or key
     node = context.node
     coordinator = _coordinator(key_type, context)
-    topic = node.metadata.image.topics.by_name.get(_topic_of(key_type))
+    topic = node.metadata.image.topics.by_name.get(_TOPICS[key_type])
     if topic is None or not coordinator.is_active:
         return NOT_AVAILABLE
     partition = topic.partitions.get(coordinator.partition_for(key))

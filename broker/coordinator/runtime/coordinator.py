@@ -1,4 +1,4 @@
-"""What the group and the transaction coordinator have in common: their start and end, and the way to their shards.
+"""The common part of all coordinators: their start and end, and the way to their shards.
 
 Counterpart: the common part of GroupCoordinatorService and TransactionCoordinator.
 """

@@ -1,9 +1,9 @@
 """Loads a shard: replays the log of its partition from start to end, in slices, so that other tasks run in between.
 
-Only the last record of each key is replayed, as far as it can be told (latest_records.py). Records of a type that this
-node does not know are skipped, with one line in the node's own log, and stay where they are. Anything else that cannot
-be decoded makes the load fail, because a coordinator with part of its state would be worse than none. Kafka's
-counterpart: CoordinatorLoaderImpl.
+Of a compacted log, only the last record of each key is replayed, as far as it can be told (latest_records.py). Records
+of a type that this node does not know are skipped, with one line in the node's own log, and stay where they are.
+Anything else that cannot be decoded makes the load fail, because a coordinator with part of its state would be worse
+than none. Kafka's counterpart: CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from broker.environment.grouping import Slices
 from protocol.coordinator.serde import UnknownRecordTypeError
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
-from protocol.records.batch import NO_PRODUCER_ID, read_batch
+from protocol.records.batch import NO_PRODUCER_ID, iter_batches, read_batch
 from protocol.schema import Buffer
 
 logger = logging.getLogger(__name__)
@@ -42,7 +42,10 @@ class Loader:
         clock: Clock,
         buffer_bytes: int,
         leader_epoch: int,
+        *,
+        is_compacted: bool = True,
     ) -> None:
+        self._is_compacted = is_compacted
         self.leader_epoch = leader_epoch
         self.records_count = 0
         self.bytes_count = 0
@@ -69,7 +72,7 @@ class Loader:
                 self.next_offset = end  # All records before the end were removed by compaction.
                 continue
             before = self.next_offset
-            await self._take(data)
+            await (self._take(data) if self._is_compacted else self._replay_all(data))
             del data  # The next piece is read into other memory.
             if self.next_offset == before:
                 raise DecodeError(f"{self._topic_partition} has nothing to read at offset {before}")
@@ -96,6 +99,23 @@ class Loader:
             self.records_count += count
             if len(self._latest.committed) >= KEYS_MAX:
                 await self._replay_latest()
+            await self._slices.pause()
+
+    async def _replay_all(self, data: Buffer) -> None:
+        """Replays every record of the whole batches in `data`. Such a log has no transactions."""
+        for batch in iter_batches(data, partial_tail=True):
+            if batch.next_offset <= self.next_offset:
+                continue
+            if not batch.is_valid_crc():
+                raise DecodeError(f"the batch at offset {batch.base_offset} is damaged")
+            for record in () if batch.is_control else batch.records():
+                if record.key is None:
+                    raise DecodeError(f"the record at offset {record.offset} has no key")
+                if record.offset >= self.next_offset:
+                    self._replay_record(NO_PRODUCER_ID, record.key, (record.offset, record.timestamp, record.value))
+            self.next_offset = batch.next_offset
+            self.bytes_count += batch.size
+            self.records_count += batch.records_count
             await self._slices.pause()
 
     async def _replay_latest(self) -> None:

@@ -41,6 +41,13 @@ class PartitionWriter(Protocol):
         a transaction come with a `guard`, and a marker with the `transaction_version`."""
         ...
 
+    def delete_records(
+        self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
+    ) -> bool:
+        """Deletes the records below `offset`, if all records below `synced_offset` are on disk, because those replace
+        them. Otherwise it starts a sync and returns False."""
+        ...
+
     def batch_size_max(self, topic_partition: TopicPartition) -> int:
         """Returns max.message.bytes of the topic."""
         ...

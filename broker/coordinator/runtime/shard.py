@@ -3,7 +3,7 @@ an internal topic.
 
 A shard is event-sourced. An operation reads the shard's state and returns an Outcome: the records to append, a reply,
 and what the reply depends on. The runtime appends the records and then replays them. *Hard* state changes only in
-`replay`, so a shard that is rebuilt from the log equals the one that wrote it. The logs are compacted, so the last
+`replay`, so a shard that is rebuilt from the log equals the one that wrote it. Where the log is compacted, the last
 record of each key has to be enough for that. *Soft* state (parked requests, sessions, timers, a rebalance under way)
 may change in operations, and is lost with leadership.
 

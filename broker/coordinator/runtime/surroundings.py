@@ -47,13 +47,23 @@ class Counters:
 
 
 class RuntimeSettings:
-    __slots__ = ("compression", "load_buffer_bytes", "name", "write_timeout_ms")
+    __slots__ = ("compression", "is_compacted", "load_buffer_bytes", "name", "write_timeout_ms")
 
-    def __init__(self, name: str, *, write_timeout_ms: int, load_buffer_bytes: int, compression: int = 0) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        write_timeout_ms: int,
+        load_buffer_bytes: int,
+        compression: int = 0,
+        is_compacted: bool = True,
+    ) -> None:
         self.name = name
         self.write_timeout_ms = write_timeout_ms
         self.load_buffer_bytes = load_buffer_bytes
         self.compression = compression
+        self.is_compacted = is_compacted
+        """Whether the last record of each key is enough to load a shard."""
 
 
 class Surroundings(Generic[S]):

@@ -110,12 +110,8 @@ USED_BY_CONFIG = {
 }
 
 
-# Keys that code reads already, for what is not served: share groups, and a version of InitProducerId that may change.
+# Keys that code reads already, for what is not served: a version of InitProducerId that may change.
 READ_AHEAD = {
-    "share.coordinator.state.topic.min.isr",
-    "share.coordinator.state.topic.num.partitions",
-    "share.coordinator.state.topic.replication.factor",
-    "share.coordinator.state.topic.segment.bytes",
     "transaction.partition.verification.enable",
     "transaction.two.phase.commit.enable",
 }

@@ -89,8 +89,8 @@ async def test_several_coordinators_at_once(groups: WireClient) -> None:
     assert (await find(groups, 4, keys=[])).coordinators == []
 
 
-@pytest.mark.parametrize("key", ["", "g:x:0", f"group:{uuid_to_string(UNKNOWN_ID)}:3"])
-async def test_share_groups_have_no_coordinators(node: MiniNode, client: WireClient, key: str) -> None:
+@pytest.mark.parametrize("key", ["", "g:x:0", *(f"g:{uuid_to_string(UNKNOWN_ID)}:{n}" for n in ("", "1_0", 2**31))])
+async def test_a_key_that_names_no_share_partition_makes_no_topic(node: MiniNode, client: WireClient, key: str) -> None:
     response = await find(client, 6, key, key_type=2)
     assert response.coordinators[0].error_code == ErrorCode.INVALID_REQUEST
     assert "__share_group_state" not in node.metadata.image.topics.by_name

@@ -1,0 +1,115 @@
+"""Calls and results as the messages of the five APIs of the share coordinator, in both directions.
+
+All five have one form: a group id, and partitions by topic. They differ only in the fields of a partition, and those
+have the names of the fields of the call and of the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from broker.coordinator.share_state.stored_state import batches_of, listed_as
+from broker.coordinator.share_state.values import (
+    Call,
+    Delete,
+    Initialize,
+    Read,
+    ReadSummary,
+    SharePartitionKey,
+    StateResult,
+    Write,
+)
+from protocol.apis import request_class, response_class
+from protocol.errors import ErrorCode
+from protocol.ids import Uuid
+from protocol.schema import Message
+
+
+class _Form(NamedTuple):
+    api_key: int
+    name: str
+    """The beginning of the names of the classes for a topic."""
+    answered: tuple[str, ...] = ()
+    """The numbers of a result that the response has."""
+
+
+_FORMS: Final[Mapping[type[Call], _Form]] = {
+    Initialize: _Form(83, "InitializeState"),
+    Read: _Form(84, "ReadState", ("state_epoch", "start_offset")),
+    Write: _Form(85, "WriteState"),
+    Delete: _Form(86, "DeleteState"),
+    ReadSummary: _Form(
+        87, "ReadStateSummary", ("state_epoch", "leader_epoch", "start_offset", "delivery_complete_count")
+    ),
+}
+_KINDS: Final[Mapping[int, Any]] = {form.api_key: kind for kind, form in _FORMS.items()}
+
+
+def request_of(kind: type[Call], group_id: str, calls: Mapping[SharePartitionKey, Call]) -> Message:
+    form = _FORMS[kind]
+    request: Any = request_class(form.api_key)
+
+    def partition(key: SharePartitionKey, call: Call) -> object:
+        fields = call._asdict()
+        if kind is Write:
+            fields["state_batches"] = listed_as(request.StateBatch, fields.pop("batches"))
+        return request.PartitionData(partition=key.partition, **fields)
+
+    topics = _by_topic(getattr(request, f"{form.name}Data"), ((key, partition(key, calls[key])) for key in calls))
+    made: Message = request(group_id=group_id, topics=topics)
+    return made
+
+
+def calls_in(request: Any) -> dict[SharePartitionKey, Call]:
+    """Of two calls for one partition the last counts."""
+    kind = _KINDS[request.SPEC.key]
+    return {
+        key: kind(
+            *(batches_of(each.state_batches) if name == "batches" else getattr(each, name) for name in kind._fields)
+        )
+        for key, each in _partitions(request.group_id, request.topics)
+    }
+
+
+def response_of(api_key: int, results: Iterable[tuple[SharePartitionKey, StateResult]]) -> Message:
+    form = _FORMS[_KINDS[api_key]]
+    response: Any = response_class(api_key)
+
+    def partition(key: SharePartitionKey, result: StateResult) -> object:
+        fields = {} if result.error else {name: getattr(result, name) for name in form.answered}
+        if result.batches:
+            fields["state_batches"] = listed_as(response.StateBatch, result.batches)
+        return response.PartitionResult(
+            partition=key.partition, error_code=int(result.error), error_message=result.message, **fields
+        )
+
+    topics = _by_topic(getattr(response, f"{form.name}Result"), ((key, partition(key, each)) for key, each in results))
+    made: Message = response(results=topics)
+    return made
+
+
+def results_in(group_id: str, response: Any) -> dict[SharePartitionKey, StateResult]:
+    form = _FORMS[_KINDS[response.SPEC.key]]
+    return {
+        key: StateResult(
+            ErrorCode(each.error_code),
+            each.error_message if each.error_code else None,
+            batches=batches_of(getattr(each, "state_batches", ())) or (),
+            **{name: getattr(each, name) for name in form.answered},
+        )
+        for key, each in _partitions(group_id, response.results)
+    }
+
+
+def _by_topic(topic_class: Any, partitions: Iterable[tuple[SharePartitionKey, object]]) -> list[object]:
+    topics: dict[Uuid, list[object]] = {}
+    for key, partition in partitions:
+        topics.setdefault(key.topic_id, []).append(partition)
+    return [topic_class(topic_id=topic_id, partitions=listed) for topic_id, listed in topics.items()]
+
+
+def _partitions(group_id: str, topics: Iterable[Any]) -> Iterator[tuple[SharePartitionKey, Any]]:
+    for topic in topics:
+        for each in topic.partitions:
+            yield SharePartitionKey(group_id, topic.topic_id, each.partition), each

@@ -1,0 +1,80 @@
+"""The share coordinator of another broker, which may run Apache Kafka.
+
+A request has the calls of one kind for one group. Calls that come while all places on the connection are taken go into
+the next request together. Counterpart: the send thread of PersisterStateManager.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final, Protocol, TypeAlias
+
+from broker.coordinator.share_state.messages import request_of, results_in
+from broker.coordinator.share_state.values import Call, SharePartitionKey, StateResult, refusal
+from broker.metadata.registrations import Endpoint
+from broker.network.broker_links import SHARE_REQUESTS_IN_FLIGHT
+from protocol.errors import ErrorCode
+from protocol.schema import Message, UnsupportedVersionError
+
+log = logging.getLogger(__name__)
+
+UNANSWERED: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
+
+_Calls: TypeAlias = dict[SharePartitionKey, tuple[Call, Callable[[StateResult], None]]]
+
+
+class Link(Protocol):
+    async def send(self, request: Message, *, timeout_s: float | None = None) -> Message: ...
+
+    def close(self) -> None: ...
+
+
+class RemoteCoordinator:
+    def __init__(self, endpoint: Endpoint, link: Link, timeout_s: float) -> None:
+        self.endpoint = endpoint
+        self._link = link
+        self._timeout_s = timeout_s
+        self._waiting: dict[tuple[type[Call], str], _Calls] = {}
+        self._senders: set[asyncio.Task[None]] = set()
+
+    def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
+        """`give` gets the result once. A key must have only one call under way."""
+        self._waiting.setdefault((type(call), key.group_id), {})[key] = call, give
+        if len(self._senders) < SHARE_REQUESTS_IN_FLIGHT:
+            self._senders.add(asyncio.get_running_loop().create_task(self._run()))
+
+    async def _run(self) -> None:
+        try:
+            while self._waiting:
+                kind, group_id = next(iter(self._waiting))
+                await self._send(kind, group_id, self._waiting.pop((kind, group_id)))
+        finally:
+            self._senders.discard(asyncio.current_task())
+
+    async def _send(self, kind: type[Call], group_id: str, calls: _Calls) -> None:
+        results: dict[SharePartitionKey, StateResult] = {}
+        try:
+            request = request_of(kind, group_id, {key: call for key, (call, _) in calls.items()})
+            results = results_in(group_id, await self._link.send(request, timeout_s=self._timeout_s))
+        except UnsupportedVersionError:
+            message = f"The broker at {self.endpoint.host}:{self.endpoint.port} has no share coordinator."
+            results = dict.fromkeys(calls, refusal(ErrorCode.UNSUPPORTED_VERSION, message))
+        except OSError as error:  # Another place logs which brokers cannot be reached.
+            log.debug("the share coordinator at %s did not answer: %s", self.endpoint, str(error) or repr(error))
+        except Exception:
+            log.exception("the share coordinator at %s could not be asked", self.endpoint)
+        finally:
+            for key, (_, give) in calls.items():
+                give(results.get(key, UNANSWERED))
+
+    def close(self) -> None:
+        """Ends all calls as unanswered."""
+        self._link.close()
+        for sender in self._senders:
+            sender.cancel()
+        waiting, self._waiting = self._waiting, {}
+        for calls in waiting.values():
+            for _, give in calls.values():
+                give(UNANSWERED)

@@ -1,0 +1,30 @@
+"""The settings of the share coordinator, taken from the node's configuration."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from config.node_config import NodeConfig
+
+
+class ShareStateSettings(NamedTuple):
+    updates_per_snapshot: int = 500
+    prune_interval_ms: int = 300_000
+    cold_snapshot_interval_ms: int = 300_000
+    write_timeout_ms: int = 5_000
+    load_buffer_bytes: int = 5 * 1024 * 1024
+    compression: int = 0
+    records_between_prunings: int = 50_000
+    """A busy log is pruned after so many records, before its time, because a load replays all of it. Kafka has no
+    such limit."""
+
+    @classmethod
+    def of_node(cls, config: NodeConfig) -> ShareStateSettings:
+        return cls(
+            updates_per_snapshot=config.share_coordinator_snapshot_update_records_per_snapshot,
+            prune_interval_ms=config.share_coordinator_state_topic_prune_interval_ms,
+            cold_snapshot_interval_ms=config.share_coordinator_cold_partition_snapshot_interval_ms,
+            write_timeout_ms=config.share_coordinator_write_timeout_ms,
+            load_buffer_bytes=config.share_coordinator_load_buffer_size,
+            compression=config.share_coordinator_state_topic_compression_codec,
+        )

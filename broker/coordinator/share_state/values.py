@@ -1,0 +1,121 @@
+"""The values that the share coordinator and its clients exchange. Counterparts: SharePartitionKey,
+PersisterStateBatch, PartitionData, Persister."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple, Protocol, TypeAlias
+
+from protocol.coordinator.partitioning import partition_for
+from protocol.errors import ErrorCode
+from protocol.ids import Uuid, uuid_from_string, uuid_to_string
+
+NO_START_OFFSET: Final = -1
+"""The start offset before the first fetch. `share.auto.offset.reset` then decides where the group begins."""
+NO_COUNT: Final = -1
+
+
+class SharePartitionKey(NamedTuple):
+    group_id: str
+    topic_id: Uuid
+    partition: int
+
+    def __str__(self) -> str:
+        return f"{self.group_id}:{uuid_to_string(self.topic_id)}:{self.partition}"
+
+    @classmethod
+    def parse(cls, text: str) -> SharePartitionKey:
+        """Reads a key of FindCoordinator. Raises ValueError for any other text."""
+        group_id, topic_id, partition = text.rsplit(":", 2)
+        is_number = partition.isascii() and partition.lstrip("+-").isdigit()
+        if not group_id.strip() or not is_number or not -(2**31) <= int(partition) < 2**31:
+            raise ValueError(f"{text!r} is not GROUP:TOPIC_ID:PARTITION")
+        return cls(group_id, uuid_from_string(topic_id), int(partition))
+
+
+@lru_cache(maxsize=16_384)
+def state_partition_for(key: SharePartitionKey, partitions: int) -> int:
+    """Returns the partition of `__share_group_state` that holds a key. Every acknowledgement needs it."""
+    return partition_for(str(key), partitions)
+
+
+class StateBatch(NamedTuple):
+    """Consecutive records with the same state and the same count of deliveries."""
+
+    first_offset: int
+    last_offset: int
+    delivery_state: int
+    delivery_count: int
+
+
+class StateResult(NamedTuple):
+    """The answer to any call. A call leaves the fields that do not concern it at their defaults."""
+
+    error: ErrorCode = ErrorCode.NONE
+    message: str | None = None
+    state_epoch: int = 0
+    start_offset: int = NO_START_OFFSET
+    batches: Sequence[StateBatch] = ()
+    """They are sorted and disjoint, and none lies below the start offset."""
+    leader_epoch: int = 0
+    delivery_complete_count: int = NO_COUNT
+    """How many records behind the start offset need no further delivery."""
+
+
+def refusal(error: ErrorCode, message: str | None = None) -> StateResult:
+    return StateResult(error, message or error.message)
+
+
+# ---- calls
+
+
+class Initialize(NamedTuple):
+    state_epoch: int
+    start_offset: int
+
+
+class Read(NamedTuple):
+    leader_epoch: int
+
+
+class Write(NamedTuple):
+    state_epoch: int
+    leader_epoch: int
+    start_offset: int
+    delivery_complete_count: int
+    batches: Sequence[StateBatch]
+
+    def progress_after(self, start_offset: int, complete_count: int) -> tuple[int, int]:
+        """Returns the start offset and the count of complete deliveries after this write. Neither goes back, so a write
+        that arrives late or twice does no harm."""
+        return max((start_offset, complete_count), (self.start_offset, self.delivery_complete_count))
+
+
+class Delete(NamedTuple):
+    pass
+
+
+class ReadSummary(NamedTuple):
+    pass
+
+
+Call: TypeAlias = Initialize | Read | Write | Delete | ReadSummary
+
+
+class Persister(Protocol):
+    """The part of the client that leaders of partitions use. Calls for one key take effect in their order. A future
+    always gets a result. After COORDINATOR_NOT_AVAILABLE a write may still have happened."""
+
+    def read(self, key: SharePartitionKey, leader_epoch: int) -> asyncio.Future[StateResult]: ...
+
+    def write(
+        self,
+        key: SharePartitionKey,
+        state_epoch: int,
+        leader_epoch: int,
+        start_offset: int,
+        delivery_complete_count: int,
+        batches: Sequence[StateBatch],
+    ) -> asyncio.Future[StateResult]: ...
