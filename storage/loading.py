@@ -283,12 +283,13 @@ class LogLoader:
         logger.warning(
             "%r: %s at position %d, cutting off %d bytes", segment, scan.problem, scan.valid_bytes, lost_bytes
         )
-        segment.size = scan.valid_bytes
-        segment.file().truncate(segment.size)
         for later in segments[number + 1 :]:
             later.mark_deleted()
             self._producer_state.snapshots.mark_for_deletion(later.base_offset)
+        if number + 1 < len(segments):
+            self._files.sync_dir(self._directory)
         del segments[number + 1 :]
+        segment.cut_at(scan.valid_bytes)
         self._truncated_bytes += lost_bytes
 
     # producers

@@ -28,6 +28,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     1000358: "the checker missed that an empty group began anew as a classic one, as its first answers were lost",
     2000300: "the checker took a member for an owner whose answer came after the end of its session",
     2000976: "a follower that cut its log was never told the high watermark, since the divergence had carried it",
+    2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
 }
 """Seeds of failures that were mended, with what was wrong."""
 

@@ -494,6 +494,15 @@ class TestTruncate:
         log.truncate_to(50, NOW)
         assert log.recovery_point == 48, "the batch with 48 to 50 went whole"
 
+    @pytest.mark.parametrize("offset", [30, 114], ids=["segments go", "in the active segment"])
+    def test_removed_records_do_not_return_after_a_power_cut(self, offset: int) -> None:
+        log = self.filled()
+        log.flush(NOW)
+        log.files.sync_dir("/")
+        log.truncate_to(offset, NOW)
+        log.files.power_cut()
+        assert open_log(log.files, SMALL).log_end_offset == offset
+
     def test_truncation_overtakes_a_flush(self) -> None:
         log = self.filled()
         job = log.flush_begin()
