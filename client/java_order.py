@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TypeVar
 
+from protocol.coordinator.partitioning import java_string_hash
+
 T = TypeVar("T")
 
 
@@ -25,15 +27,6 @@ def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int
     return sorted(entries, key=lambda item: _spread(name(item)) & (size - 1))
 
 
-def string_hash(text: str) -> int:
-    """Returns what Java's `String.hashCode` does, which counts UTF-16 units."""
-    units = text.encode("utf-16-le", "surrogatepass")
-    value = 0
-    for position in range(0, len(units), 2):
-        value = (31 * value + int.from_bytes(units[position : position + 2], "little")) & 0xFFFFFFFF
-    return value
-
-
 def _spread(key: str | int) -> int:
-    value = (string_hash(key) if isinstance(key, str) else key) & 0xFFFFFFFF
+    value = (java_string_hash(key) if isinstance(key, str) else key) & 0xFFFFFFFF
     return value ^ (value >> 16)

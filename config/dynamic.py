@@ -236,6 +236,16 @@ class ConfigLayers:
             value = value if high is None else min(value, as_int(self.effective.value(high)))
         return value
 
+    def capped_in_group(self, overrides: Mapping[str, str]) -> dict[str, int]:
+        """Returns the keys that a group sets beyond the broker's bounds, each with the value in force."""
+        bounded = [name for name in overrides if name in GROUP_KEYS and any(_group_bounds(name))]
+        in_force = {name: self.group_number(name, overrides) for name in bounded}
+        return {
+            name: value
+            for name, value in in_force.items()
+            if value != _parsed_or(GROUP_KEYS[name], overrides[name], value)
+        }
+
     def describe_topic(self, overrides: Mapping[str, str], names: Iterable[str] | None = None) -> list[ConfigEntry]:
         entries: list[ConfigEntry] = []
         for key in _chosen(TOPIC_KEYS, names, overrides):

@@ -10,7 +10,7 @@ Counterpart: DynamicBrokerConfig (KIP-226), DynamicConfigPublisher.
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 from broker.metadata.delta import MetadataDelta
@@ -54,9 +54,13 @@ class DynamicConfig:
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         changed = delta.configs_delta
-        if changed is None or not (CLUSTER_DEFAULT in changed.changes or self._own in changed.changes):
+        if changed is None:
             return
-        self.take(image)
+        if CLUSTER_DEFAULT in changed.changes or self._own in changed.changes:
+            self.take(image)
+        for resource in changed.changes:
+            if resource.type == ResourceType.GROUP:
+                self._warn_of_bounds(resource.name, image.configs.of(resource))
 
     def take(self, image: MetadataImage) -> None:
         stored, own = image.configs.of(CLUSTER_DEFAULT), image.configs.of(self._own)
@@ -76,6 +80,13 @@ class DynamicConfig:
             self._warn_of_min_isr()
         for listener in self._listeners:
             listener(self.layers)
+
+    def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
+        """Warns of settings from a time with wider bounds. DescribeConfigs shows them as they are stored."""
+        for name, value in self.layers.capped_in_group(overrides).items():
+            log.warning(
+                "group %s: %s=%s is beyond this node's bounds, so %d counts", group_id, name, overrides[name], value
+            )
 
     def _warn_of_min_isr(self) -> None:
         """Warns if this node's file differs from the metadata, which alone counts with eligible leader replicas."""

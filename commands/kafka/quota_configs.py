@@ -8,10 +8,11 @@ from typing import Final, NamedTuple
 
 from client.client import Client
 from client.escaping import escape
-from client.java_order import hash_order, string_hash
+from client.java_order import hash_order
 from client.quotas import ANYONE, alter_quotas, describe_quotas
 from commands.kafka.options import UsageError
 from config.definition import format_double
+from protocol.coordinator.partitioning import java_string_hash
 
 USERS, CLIENTS, IPS = "users", "clients", "ips"
 
@@ -41,7 +42,7 @@ def describe(client: Client, kinds: Sequence[str], names: Sequence[str]) -> None
     found = describe_quotas(client, {**{_KINDS[kind].type: ANYONE for kind in kinds}, **wanted})
     for entity, quotas in hash_order(found, lambda each: _hash(each[0])):
         parts = [_shown(kind, entity[kind.type]) for kind in _KINDS.values() if kind.type in entity]
-        values = [f"{key}={format_double(quotas[key])}" for key in hash_order(quotas, string_hash)]
+        values = [f"{key}={format_double(quotas[key])}" for key in hash_order(quotas, java_string_hash)]
         print(f"Quota configs for {', '.join(parts)} are {', '.join(values)}")
 
 
@@ -73,4 +74,4 @@ def _number(key: str, text: str) -> float:
 
 def _hash(entity: Mapping[str, str | None]) -> int:
     """Returns what ClientQuotaEntity.hashCode does."""
-    return 31 + sum(string_hash(kind) ^ (0 if name is None else string_hash(name)) for kind, name in entity.items())
+    return 31 + sum(java_string_hash(kind) ^ java_string_hash(name or "") for kind, name in entity.items())

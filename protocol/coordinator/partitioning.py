@@ -1,5 +1,5 @@
-"""Finds the partition of the internal topic that a group or transactional id belongs to, by Java's hash of the string,
-as Kafka does."""
+"""Places the ids of groups, members and transactions as Kafka does, by Java's hash of the string: in a partition of an
+internal topic, and in the order of an answer."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ TRANSACTION_STATE_TOPIC: Final = "__transaction_state"
 SHARE_STATE_TOPIC: Final = "__share_group_state"
 
 _INT32_MIN: Final = -(2**31)
+_FIBONACCI: Final = 0x9E3779B97F4A7C15
 
 
 def java_string_hash(text: str) -> int:
@@ -30,3 +31,11 @@ def partition_for(key: str, partitions: int) -> int:
     hash is negative."""
     value = java_string_hash(key)
     return 0 if value == _INT32_MIN else abs(value) % partitions
+
+
+def table_position(key: str) -> int:
+    """Returns a number that sorts ids as the tables of Kafka's coordinators hold them (TimelineHashMap).
+
+    A table takes the highest bits of this number for the slot, so the order of slots is the same at every size. Within
+    one slot Kafka's order may differ."""
+    return java_string_hash(key) * _FIBONACCI % 2**64

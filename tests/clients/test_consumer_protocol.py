@@ -101,6 +101,7 @@ def test_the_group_is_counted(shop: Shop) -> None:
         if each.name.startswith((prefix, "kafka_consumergroup_members"))
     }
     assert found["group_count", "consumer"] == found["consumer_group_count", "Stable"] == 1
+    assert found["num_partitions", "active"] > found["num_partitions", "failed"] == 0
     assert found["group_count", "classic"] == found["consumer_group_count", "Empty"] == 0
     assert found["consumer_group_rebalance_count",] >= 2
     assert found["offset_commit_count",] >= 4

@@ -5,6 +5,7 @@
     {"do": "add", "node": ID, "properties": PROPERTIES}   a broker, formatted and not started
     {"do": "start", "nodes": [ID, ...]}
     {"do": "stop", "node": ID}
+    {"do": "log", "node": ID}   the answer has the `text` since the node's last start
     {"do": "end"}
 
 An id that is both is a combined node. A cluster is formed in place of the one before. The answer to `form` and `add` is
@@ -22,6 +23,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from tests.kafka_suite import rack_assignor
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, ClusterNode
 from tests.support.node import NodeFailed
 from tests.support.ports import free_ports
@@ -29,7 +31,7 @@ from tests.support.ports import free_ports
 Properties = dict[str, str]
 
 # For all that a test leaves open: as Kafka's harness, and one that is quick.
-DEFAULTS = {"offsets.topic.num.partitions": "50", "metrics.port": "-1", "log.cleaner.dedupe.buffer.size": "2097152"}
+DEFAULTS = {"offsets.topic.num.partitions": "50", "metrics.port": "0", "log.cleaner.dedupe.buffer.size": "2097152"}
 # What a test says of the cluster that it expects, and this one decides.
 DECIDED_HERE = ("advertised.listeners", "controller.quorum.voters", "controller.quorum.bootstrap.servers")
 DIRECTORIES = ("log.dirs", "log.dir", "metadata.log.dir")
@@ -79,13 +81,16 @@ class Host:
     def stop(self, node: int) -> None:
         self.cluster.nodes[node].stop()
 
+    def log(self, node: int) -> dict[str, str]:
+        return {"text": self.cluster.nodes[node].log_since_start()}
+
     def end(self) -> None:
         self.cluster.kill()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def answer(self, request: dict[str, Any]) -> object:
         tasks: dict[str, Callable[..., object]] = {
-            each.__name__: each for each in (self.form, self.add, self.start, self.stop, self.end)
+            each.__name__: each for each in (self.form, self.add, self.start, self.stop, self.log, self.end)
         }
         try:
             return tasks[request.pop("do")](**request) or {}
@@ -104,6 +109,8 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
         extra["listeners"] = "CONTROLLER://localhost:0"
     if "listeners" in extra:
         extra["listeners"] = _with_ports(extra["listeners"], node)
+    if extra.get("group.consumer.assignors") == rack_assignor.JAVA_CLASS:
+        node.module = rack_assignor.__name__
     node.extra = extra
     node.flags = [f"--insecure-ignore={key}" for key in ONLY_SHOWN]
 

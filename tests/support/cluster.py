@@ -50,6 +50,7 @@ class ClusterNode:
         self.port, self.controller_port = free_ports(2)
         self.extra = dict(extra)
         self.flags: Sequence[str] = ()  # of `serve`
+        self.module = "broker"
         self.is_kafka = False
         """Whether Apache Kafka runs on this node's files."""
         self.process: subprocess.Popen[bytes] | None = None
@@ -114,7 +115,7 @@ class ClusterNode:
         with self.log_file.open("ab") as log:
             self._offset = log.tell()
             on_host = [] if self.cluster.network is None else self.cluster.network.run_in(self.id)
-            serve = [sys.executable, "-m", "broker", "serve", "--no-environment", *self.flags]
+            serve = [sys.executable, "-m", self.module, "serve", "--no-environment", *self.flags]
             if self.is_kafka:
                 serve = java_command("kafka.Kafka", first=[logger_jar()], heap="512m", with_programs=False)
             self.process = subprocess.Popen(
@@ -130,7 +131,7 @@ class ClusterNode:
     def await_ready(self) -> None:
         deadline = time.monotonic() + START_DEADLINE_S
         while time.monotonic() < deadline:
-            text = self.log_text()[self._offset :]
+            text = self.log_since_start()
             if re.search(r"Kafka Server started", text):
                 return
             if self.process is not None and self.process.poll() is not None:
@@ -144,6 +145,9 @@ class ClusterNode:
 
     def log_text(self) -> str:
         return self.log_file.read_bytes().decode(errors="replace") if self.log_file.exists() else ""
+
+    def log_since_start(self) -> str:
+        return self.log_text()[self._offset :]
 
     def send(self, number: signal.Signals) -> None:
         os.kill(self.pid, number)

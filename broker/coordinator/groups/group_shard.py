@@ -32,6 +32,7 @@ from protocol.coordinator.group import (
     OffsetCommitKey,
     OffsetCommitValue,
 )
+from protocol.coordinator.partitioning import table_position
 from protocol.coordinator.serde import GROUP_RECORDS, CoordinatorRecord
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
@@ -199,7 +200,7 @@ class GroupShard:
                     group_state=group.state_name,
                     group_type=group.kind.value,
                 )
-                for group in map(self.groups.get, ids)
+                for group in map(self.groups.get, sorted(ids, key=table_position))
                 if group is not None and is_wanted(group)
             ]
         )

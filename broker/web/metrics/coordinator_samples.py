@@ -13,6 +13,7 @@ from broker.coordinator.groups.classic.classic_group import GroupState
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import GroupKind
 from broker.coordinator.groups.group_shard import GroupShard
+from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.transaction import TransactionState
 from broker.web.metrics.end_offsets import EndOffsets, Ends
 from broker.web.metrics.page import Columns, Samples, Slices, partition_labels
@@ -49,6 +50,9 @@ async def group_samples(
     samples.add(f"{_COORDINATOR}group_count", consumer.total(), GroupKind.CONSUMER.value)
     for name in _CONSUMER_STATES:
         samples.add(f"{_COORDINATOR}consumer_group_count", consumer[name], name)
+    loaded = Counter(map(coordinator.runtime.state, coordinator.runtime.partitions()))
+    for stage in (ShardState.LOADING, ShardState.ACTIVE, ShardState.FAILED):
+        samples.add(f"{_COORDINATOR}num_partitions", loaded[stage], stage.value)
     _counter_samples(coordinator.counters, samples, earlier)
     ends = await _ends_elsewhere(node, slices, shards, end_offsets)
     columns = samples.columns(["kafka_consumergroup_current_offset"]), samples.columns(["kafka_consumergroup_lag"])

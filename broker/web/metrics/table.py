@@ -368,6 +368,8 @@ kafka_server_group_coordinator_metrics_group_count | gauge | protocol | group-co
     Groups that this node coordinates, by their protocol: classic or consumer.
 kafka_server_group_coordinator_metrics_consumer_group_count | gauge | state | group-coordinator-metrics consumer-group-count
     Groups of the consumer protocol that this node coordinates, by state.
+kafka_server_group_coordinator_metrics_num_partitions | gauge | state | group-coordinator-metrics num-partitions
+    Partitions of __consumer_offsets that this node leads, by state: loading, active or failed.
 kafka_server_group_coordinator_metrics_offset_commit_count | untyped | | group-coordinator-metrics offset-commit-count
     Offsets committed.
 kafka_server_group_coordinator_metrics_offset_commit_rate | gauge | | group-coordinator-metrics offset-commit-rate

@@ -9,6 +9,7 @@ from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import Topics
+from protocol.coordinator.partitioning import table_position
 from protocol.ids import Uuid
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeResponse
 
@@ -25,7 +26,9 @@ def described_group(group: ConsumerGroup, default_assignor: str, topics: Topics)
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         assignor_name=group.preferred_assignor(default_assignor),
-        members=[_described_member(group, member, topics) for member in group.members.values()],
+        members=[
+            _described_member(group, group.members[each], topics) for each in sorted(group.members, key=table_position)
+        ],
     )
 
 

@@ -87,7 +87,13 @@ def _read_member(
         return subscription, NOTHING_ASSIGNED
     assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
     if assignment.user_data:
-        raise _cannot_upgrade(group, "an assignor of its own gives data to its members, which would be lost")
+        # The data would be lost. Kafka's own tests compare this answer word by word.
+        raise ApiError(
+            ErrorCode.GROUP_ID_NOT_FOUND,
+            f"Cannot upgrade classic group {group.group_id} to consumer group because an unsupported custom assignor "
+            "is in use. Please refer to the documentation or switch to a default assignor before re-attempting the "
+            "upgrade.",
+        )
     return subscription, _by_id(assignment.assigned_partitions, topics)
 
 

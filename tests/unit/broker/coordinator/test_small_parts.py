@@ -10,7 +10,7 @@ from broker.coordinator.runtime.replies import WaitingReplies
 from broker.coordinator.runtime.shard import NOTHING, Outcome, TimedOperation, TimerKey
 from broker.coordinator.runtime.timers import KeyedTimers, LoopAlarms
 from broker.environment.environment import SystemClock
-from protocol.coordinator.partitioning import java_string_hash, partition_for
+from protocol.coordinator.partitioning import java_string_hash, partition_for, table_position
 from protocol.errors import ErrorCode
 from tests.support.coordinator_log import VirtualTime
 
@@ -35,6 +35,11 @@ def test_partition_is_the_absolute_value_of_the_hash() -> None:
     assert partition_for("Hello World", 50) == 862545276 % 50
     assert partition_for("Hello World", 50) != (-862545276 & 0x7FFFFFFF) % 50
     assert partition_for("polygenelubricants", 50) == 0
+
+
+def test_ids_sort_as_in_the_tables_of_kafka() -> None:
+    assert sorted(["member-1", "member-2"], key=table_position) == ["member-2", "member-1"]
+    assert sorted(["grp-1", "grp-4"], key=table_position) == ["grp-4", "grp-1"]
 
 
 class TimersUnderTest:

@@ -89,3 +89,12 @@ def test_settings_that_contradict_each_other_leave_the_old_ones(caplog: pytest.L
     assert bench.dynamic.config.max_connections == 8
     assert "the old one stays" in caplog.text
     assert len(bench.told) == 1
+
+
+def test_a_setting_of_a_group_beyond_narrowed_bounds_is_named(caplog: pytest.LogCaptureFixture) -> None:
+    bench = Bench("group.consumer.max.session.timeout.ms=50000")
+    settings = {"consumer.heartbeat.interval.ms": "6000", "share.isolation.level": "read_committed"}
+    bench.publish("g", {"consumer.session.timeout.ms": "55000", **settings}, ResourceType.GROUP)
+    assert caplog.messages == [
+        "group g: consumer.session.timeout.ms=55000 is beyond this node's bounds, so 50000 counts"
+    ]

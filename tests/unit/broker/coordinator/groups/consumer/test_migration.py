@@ -118,7 +118,7 @@ async def test_data_of_an_assignor_is_not_lost() -> None:
     bench.shard.classic.groups[GROUP].members[ids[0]].assignment = encode_versioned(
         ConsumerProtocolAssignment(user_data=b"mine"), 0
     )
-    assert "would be lost" in (now(Member(bench, "a", "t").ask()).error_message or "")
+    assert "custom assignor" in (now(Member(bench, "a", "t").ask()).error_message or "")
     assert bench.heartbeat(ids[0], generation_id) == ErrorCode.NONE
 
 

@@ -58,6 +58,11 @@ public final class ExternalCluster {
             ExternalCluster.start(List.of(id));
         }
 
+        /** Since its last start. */
+        String log() {
+            return ask(Map.of("do", "log", "node", id)).get("text").asText();
+        }
+
         void stop() {
             if (RUNNING.remove(id))
                 ask(Map.of("do", "stop", "node", id));

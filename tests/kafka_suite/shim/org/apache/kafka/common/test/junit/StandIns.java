@@ -5,6 +5,10 @@ import static org.mockito.Mockito.mock;
 import static org.mockito.Mockito.withSettings;
 
 import java.io.File;
+import java.io.IOException;
+import java.io.InputStream;
+import java.net.URI;
+import java.net.URLConnection;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.HashMap;
@@ -17,6 +21,7 @@ import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -34,6 +39,7 @@ import kafka.server.ReplicationQuotaManager;
 import kafka.server.SharedServer;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
@@ -45,6 +51,8 @@ import org.apache.kafka.common.message.DescribeProducersRequestData;
 import org.apache.kafka.common.message.DescribeProducersResponseData;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
 import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsPartition;
+import org.apache.kafka.common.metrics.KafkaMetric;
+import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.record.internal.FileRecords;
@@ -82,6 +90,8 @@ import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.IntegrationTestUtils;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.config.QuotaConfig;
+import org.apache.kafka.storage.internals.checkpoint.OffsetCheckpointFile;
+import org.apache.kafka.storage.internals.log.LogCleaner;
 import org.apache.kafka.storage.internals.log.LogConfig;
 import org.apache.kafka.storage.internals.log.LogFileUtils;
 import org.apache.kafka.storage.internals.log.LogSegment;
@@ -143,6 +153,7 @@ public final class StandIns {
             Map.entry("groupCoordinator", call -> groups),
             Map.entry("groupConfigManager", call -> groupConfigs),
             Map.entry("quotaManagers", call -> throttles(node)),
+            Map.entry("metrics", call -> metrics(node)),
             Map.entry("logManager", call -> logs),
             Map.entry("replicaManager", call -> replicas)));
     }
@@ -205,9 +216,37 @@ public final class StandIns {
     }
 
     private static Optional<GroupConfig> groupConfig(ExternalCluster.Node node, String group) {
-        return Optional.of(changed(node, ConfigResource.Type.GROUP, group))
-            .filter(changed -> !changed.isEmpty())
-            .map(GroupConfig::new);
+        Map<String, String> inForce = new HashMap<>(changed(node, ConfigResource.Type.GROUP, group));
+        // Only the log tells where the node's bounds cap a setting.
+        Pattern.compile("group " + Pattern.quote(group) + ": (\\S+)=(\\d+) is beyond this node's bounds, so (\\d+) counts")
+            .matcher(node.log()).results()
+            .forEach(found -> inForce.replace(found.group(1), found.group(2), found.group(3)));
+        return Optional.of(inForce).filter(changed -> !changed.isEmpty()).map(GroupConfig::new);
+    }
+
+    /** Those of the group coordinator, from the node's page for Prometheus. */
+    private static Metrics metrics(ExternalCluster.Node node) {
+        return standIn(Metrics.class, Map.of(
+            "metricName", call -> {
+                if (!"group-coordinator-metrics".equals(call.getArgument(1)))
+                    throw new TestAbortedException("a node in a process of its own: no Metrics of " + call.getArgument(1));
+                return new MetricName(call.getArgument(0), call.getArgument(1), "", call.getArgument(2));
+            },
+            "metric", call -> standIn(KafkaMetric.class, Map.of("metricValue", value -> sample(node, call.getArgument(0))))));
+    }
+
+    private static long sample(ExternalCluster.Node node, MetricName name) throws IOException {
+        String labels = name.tags().entrySet().stream()
+            .map(tag -> tag.getKey() + "=\"" + tag.getValue() + "\"").collect(Collectors.joining(",", "{", "} "));
+        String start = ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels;
+        String address = Pattern.compile("metrics are served on (http://[^/]+)/").matcher(node.log())
+            .results().findFirst().orElseThrow().group(1);
+        URLConnection connection = URI.create(address + "/metrics").toURL().openConnection();
+        connection.setRequestProperty("Connection", "close");  // The harness calls the thread of a kept one a leak.
+        try (InputStream page = connection.getInputStream()) {
+            String line = new String(page.readAllBytes()).lines().filter(each -> each.startsWith(start)).findFirst().orElseThrow();
+            return (long) Double.parseDouble(line.substring(start.length()));
+        }
     }
 
     private static QuotaManagers throttles(ExternalCluster.Node node) {
@@ -382,7 +421,29 @@ public final class StandIns {
         return standIn(LogManager.class, Map.of(
             "producerStateManagerConfig", call -> producerConfig(node),
             "liveLogDirs", call -> CollectionConverters.asScala(config.logDirs().stream().map(File::new).toList()).toSeq(),
+            "cleaner", call -> standIn(LogCleaner.class, Map.of(
+                "awaitCleaned", wait -> awaitCleaned(config, wait.getArgument(0), wait.getArgument(1), wait.getArgument(2)))),
             "getLog", call -> log(node, config, call.getArgument(0), call.getArgument(1))));
+    }
+
+    private static boolean awaitCleaned(KafkaConfig config, TopicPartition partition, long offset, long waitMs)
+            throws Exception {
+        for (long end = System.currentTimeMillis() + waitMs; System.currentTimeMillis() < end; Thread.sleep(100))
+            for (String directory : config.logDirs()) {
+                var cleaned = new OffsetCheckpointFile(new File(directory, "cleaner-offset-checkpoint"), null).read();
+                if (cleaned.getOrDefault(partition, -1L) >= offset)
+                    return true;
+            }
+        return false;
+    }
+
+    /** No request rolls a log. So the node stops, and finds an empty segment at the log's end when it starts. */
+    private static Object roll(ExternalCluster.Node node, TopicPartition partition, File directory) throws IOException {
+        long end = offset(node, partition, ListOffsetsRequest.LATEST_TIMESTAMP);
+        node.stop();
+        LogFileUtils.logFile(directory, end).createNewFile();
+        node.start();
+        return null;
     }
 
     private static ProducerStateManagerConfig producerConfig(ExternalCluster.Node node) {
@@ -436,6 +497,7 @@ public final class StandIns {
             "activeProducers", call -> activeProducers(node, partition)));
         return standIn(UnifiedLog.class, Map.of(
             "dir", call -> directory,
+            "roll", call -> roll(node, partition, directory),
             "parentDir", call -> directory.getParent(),
             "config", call -> new LogConfig(configs(node, ConfigResource.Type.TOPIC, partition.topic())),
             "logSegments", call -> segments(directory),
