@@ -9,11 +9,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping
 from typing import Final
+from unittest.mock import patch
 
 from barnabas.__main__ import main
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
-from config import assignors
 from protocol.ids import Uuid
 
 JAVA_CLASS: Final = "org.apache.kafka.clients.consumer.RackAwareAssignor"
@@ -34,6 +34,8 @@ class RackAssignor:
 
 
 if __name__ == "__main__":
-    ASSIGNORS[RackAssignor.name] = RackAssignor()
-    assignors.SERVED_ASSIGNORS += (RackAssignor.name,)
-    sys.exit(main())
+    with (
+        patch.dict(ASSIGNORS, {RackAssignor.name: RackAssignor()}),
+        patch("config.assignors.SERVED_ASSIGNORS", tuple(ASSIGNORS)),
+    ):
+        sys.exit(main())

@@ -497,6 +497,7 @@ class TestTruncate:
     @pytest.mark.parametrize("offset", [30, 114], ids=["segments go", "in the active segment"])
     def test_removed_records_do_not_return_after_a_power_cut(self, offset: int) -> None:
         log = self.filled()
+        assert isinstance(log.files, MemoryFiles)
         log.flush(NOW)
         log.files.sync_dir("/")
         log.truncate_to(offset, NOW)
