@@ -54,6 +54,7 @@ _NOT_ABOVE = [
         )
     ),
     ("group.share.max.size", "group.share.max.share.sessions"),
+    ("group.streams.min.task.offset.interval.ms", "group.streams.task.offset.interval.ms"),
     ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
 ]
 

@@ -11,7 +11,7 @@ Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.vali
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 from functools import cached_property
 from typing import NamedTuple
@@ -245,6 +245,11 @@ class ConfigLayers:
             for name, value in in_force.items()
             if value != _parsed_or(GROUP_KEYS[name], overrides[name], value)
         }
+
+    def group_list(self, name: str, overrides: Mapping[str, str]) -> Sequence[str]:
+        """Returns the value of a list for a group that sets `overrides`."""
+        default = self._group_default(name)
+        return as_list(_parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default)
 
     def describe_topic(self, overrides: Mapping[str, str], names: Iterable[str] | None = None) -> list[ConfigEntry]:
         entries: list[ConfigEntry] = []

@@ -321,6 +321,15 @@ TABLE: Final = (
     Api(85, "write_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
     Api(86, "delete_share_group_state", at_brokers(_ACT), on_broker=SHARE_STATE),
     Api(87, "read_share_group_state_summary", at_brokers(_ACT), on_broker=SHARE_STATE),
+    Api(
+        88,
+        "streams_group_heartbeat",
+        at_brokers(
+            needs(each=[_READ_GROUP, *_topics(Operation.DESCRIBE, Operation.CREATE), of_cluster(Operation.CREATE)])
+        ),
+    ),
+    Api(89, "streams_group_describe", at_brokers(needs(each=[_DESCRIBE_GROUP, *_DESCRIBE_TOPIC]))),
+    Api(93, "streams_group_topology_description_update", at_brokers(needs(each=[_READ_GROUP]))),
     Api(94, "unregister_controller", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )
 

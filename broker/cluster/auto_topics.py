@@ -1,4 +1,5 @@
-"""Topics that nobody created by hand: those a client merely asked for, and the internal ones of the coordinators.
+"""Topics that nobody created by hand: those a client merely asked for, and the internal ones of the coordinators and of
+streams groups.
 
 A request goes to the controller once, however many clients ask meanwhile. Their answers wait for the topic: that takes
 some milliseconds, and a client that is told to ask again does so after up to a second. Internal topics get the
@@ -11,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from broker.cluster.channel import ForwardingChannel
@@ -33,6 +34,7 @@ TRANSACTIONS_TOPIC: Final = "__transaction_state"
 SHARE_GROUPS_TOPIC: Final = "__share_group_state"
 
 BROKER_DEFAULT: Final = -1
+FAILURES_MAX: Final = 10_000
 TOLD_AGAIN_S: Final = 300.0
 WAIT_MAX_S: Final = 1.0
 """How long an answer waits for a topic. Answers to what the client asked later over the same connection wait, too."""
@@ -55,6 +57,8 @@ class AutoTopics:
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
         """When the controller said that it has created a topic. This broker may know of it a moment later."""
+        self._failures: dict[str, tuple[float, str]] = {}
+        """Until when a topic is not asked for again, and why it could not be created."""
         self._topics: TopicsImage | None = None
         """The topics that this broker serves by now."""
         self._news = News()
@@ -65,11 +69,29 @@ class AutoTopics:
 
         `origin` says which client wants them, whose quota it is then. Without it this broker does, and needs the right
         to create them."""
-        new = [name for name in dict.fromkeys(names) if name not in self._in_flight]
+        config = self._config()
+        self._begin([topic_to_create(name, config) for name in dict.fromkeys(names)], origin)
+
+    def create_as_given(
+        self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
+    ) -> dict[str, str]:
+        """Asks for topics with settings of their own. After a failure a topic is not asked for during `pause_s`.
+        Returns the reasons of these failures by topic."""
+        now_s = self._clock.monotonic()
+        self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
+        failed = {topic.name: self._failures[topic.name][1] for topic in topics if topic.name in self._failures}
+        new = [topic for topic in topics if topic.name not in failed and not self._is_coming(topic.name)]
+        self._begin(new, origin, pause_s)
+        return failed
+
+    def _begin(
+        self, topics: list[CreateTopicsRequest.CreatableTopic], origin: Origin | None, pause_s: float = 0.0
+    ) -> None:
+        new = [topic for topic in topics if topic.name not in self._in_flight]
         if not new:
             return
-        self._in_flight.update(new)
-        task = asyncio.get_running_loop().create_task(self._create(new, origin))
+        self._in_flight.update(topic.name for topic in new)
+        task = asyncio.get_running_loop().create_task(self._create(new, origin, pause_s))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -98,11 +120,11 @@ class AutoTopics:
         made_s = self._made.get(name)
         return name in self._in_flight or (made_s is not None and self._clock.monotonic() - made_s < WAIT_MAX_S)
 
-    async def _create(self, names: list[str], origin: Origin | None) -> None:
-        config = self._config()
-        request = CreateTopicsRequest(
-            topics=[topic_to_create(name, config) for name in names], timeout_ms=config.request_timeout_ms
-        )
+    async def _create(
+        self, topics: list[CreateTopicsRequest.CreatableTopic], origin: Origin | None, pause_s: float
+    ) -> None:
+        names = [topic.name for topic in topics]
+        request = CreateTopicsRequest(topics=topics, timeout_ms=self._config().request_timeout_ms)
         try:
             if origin is None:
                 response = await self._controller.send(request)
@@ -110,6 +132,7 @@ class AutoTopics:
                 response = await self._controller.forward(request, request.SPEC.versions.highest, origin)
         except Exception as error:
             self._warn(f"topics {', '.join(names)} could not be created: {error}")
+            self._pause(names, pause_s, str(error))
             return
         finally:
             self._in_flight.difference_update(names)
@@ -121,13 +144,20 @@ class AutoTopics:
         for topic in response.topics:
             if topic.error_code not in _IS_THERE:
                 error_name = ErrorCode(topic.error_code).name
+                self._pause([topic.name], pause_s, topic.error_message or error_name)
                 cure = ""
                 if topic.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
                     key = _REPLICATION_KEYS.get(topic.name, "default.replication.factor")
+                    if pause_s:
+                        key = "the application's replication.factor"
                     cure = f"; start more brokers, or set {key}"
                 self._warn(
                     f"topic {topic.name} could not be created: {topic.error_message} ({error_name}){cure}",
                 )
+
+    def _pause(self, names: list[str], pause_s: float, reason: str) -> None:
+        if pause_s and len(self._failures) < FAILURES_MAX:
+            self._failures.update(dict.fromkeys(names, (self._clock.monotonic() + pause_s, reason)))
 
     def _warn(self, text: str) -> None:
         """Logs a warning, but not each time: clients that wait for a topic ask for it every second."""

@@ -46,7 +46,7 @@ PROPERTIES = {
     "log.initial.task.delay.ms": "30000",
     "plugin.setting": "abc",
 }
-LEVELS = ("share", "streams")
+LEVELS = ("share",)
 """Features at level 0, as a cluster of ours has them until they are served."""
 
 ABSENT = "(absent)"

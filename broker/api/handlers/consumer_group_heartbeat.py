@@ -1,6 +1,4 @@
-"""ConsumerGroupHeartbeat (API key 68), versions 0-1: members of consumer groups join, stay and leave (KIP-848).
-
-The first member of all may have been sent here by a broker that heard a moment earlier of the topic of offsets."""
+"""ConsumerGroupHeartbeat (API key 68), versions 0-1: members of consumer groups join, stay and leave (KIP-848)."""
 
 from __future__ import annotations
 
@@ -8,10 +6,9 @@ from collections.abc import Coroutine, Iterable
 from typing import Any
 
 from broker.api.handlers.context import RequestContext
-from broker.api.handlers.group_requests import client_of
+from broker.api.handlers.group_requests import client_of, with_offsets_topic
 from broker.coordinator.runtime.answers import Answer
 from protocol.acls import Operation, ResourceType
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 
@@ -24,16 +21,7 @@ def handle(
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
     if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
         raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-    if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
-        return _heartbeat(request, context)
-    return _heartbeat_first(request, context)
-
-
-async def _heartbeat_first(
-    request: ConsumerGroupHeartbeatRequest, context: RequestContext
-) -> Answer[ConsumerGroupHeartbeatResponse]:
-    await context.node.auto_topics.until_served([GROUP_METADATA_TOPIC], is_known_elsewhere=True)
-    return _heartbeat(request, context)
+    return with_offsets_topic(context, lambda: _heartbeat(request, context))
 
 
 def _heartbeat(

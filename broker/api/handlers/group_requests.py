@@ -1,12 +1,31 @@
-"""What the handlers of the group APIs have in common: who asks."""
+"""What the handlers of the group APIs have in common."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.client import Client
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.java_address import java_address
+
+T = TypeVar("T")
 
 
 def client_of(context: RequestContext) -> Client:
     """Returns who asks. DescribeGroups shows the address as Java prints it, and the log keeps it so."""
     return Client(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
+
+
+def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
+    """Acts once this broker serves the topic of offsets. The first member of all may have been sent here by a broker
+    that heard of that topic a moment earlier."""
+    if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
+        return act()
+
+    async def act_later() -> T:
+        await context.node.auto_topics.until_served([GROUP_METADATA_TOPIC], is_known_elsewhere=True)
+        return act()
+
+    return act_later()

@@ -67,6 +67,7 @@ class GroupShard:
         topics: Topics,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
+        from broker.coordinator.groups.streams.streams_groups import StreamsGroups
 
         self.topic_partition = topic_partition
         self.store = OffsetStore()
@@ -76,7 +77,10 @@ class GroupShard:
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
         self.consumer = ConsumerGroups(self.groups, self.classic.unsettled, topics, settings, timers, new_id, counters)
-        self.groups.set_kinds(self.classic, self.consumer, UnservedGroups(topic_partition, settings, timers))
+        self.streams = StreamsGroups(self.groups, topics, settings, timers, counters)
+        self.groups.set_kinds(
+            self.classic, self.consumer, self.streams, UnservedGroups(topic_partition, settings, timers)
+        )
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
@@ -185,7 +189,7 @@ class GroupShard:
     ) -> Outcome[list[ListGroupsResponse.ListedGroup]]:
         """Lists those of the groups that pass both filters. Filters are case-insensitive; an empty one lets all
         pass."""
-        wanted_states = {state.lower().strip() for state in states}
+        wanted_states = {state.lower().strip().replace("not_ready", "notready") for state in states}
         wanted_types = {each.lower() for each in types}
 
         def is_wanted(group: Group) -> bool:

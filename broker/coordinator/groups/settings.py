@@ -25,6 +25,21 @@ class Timings(NamedTuple):
     """The least time between two assignments."""
 
 
+class StreamsSettings(NamedTuple):
+    """The settings of one streams group."""
+
+    timings: Timings = Timings()
+    initial_rebalance_delay_ms: int = 3_000
+    standby_replicas: int = 0
+    rack_aware_tags: tuple[str, ...] = ()
+    task_offset_interval_ms: int = 60_000
+    acceptable_recovery_lag: int = 10_000
+
+
+def default_streams(group_id: str) -> StreamsSettings:
+    return StreamsSettings()
+
+
 def default_timings(group_id: str) -> Timings:
     return Timings()
 
@@ -52,7 +67,10 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     serves_consumer_protocol: Callable[[], bool] = lambda: True
     """Whether the cluster, and this node, are to have the new protocol of consumer groups."""
     share_session_timeout_ms: int = 45_000
-    streams_session_timeout_ms: int = 45_000
+    streams: Callable[[str], StreamsSettings] = default_streams
+    """The settings of a streams group, by its id."""
+    serves_streams_protocol: Callable[[], bool] = lambda: True
+    streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.
     offset_metadata_length_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 60 * _MS_PER_MINUTE
@@ -75,6 +93,8 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
         compatible_release: Callable[[], str | None] = _none,
         timings: Callable[[str], Timings] = default_timings,
         group_version: Callable[[], int] = lambda: 1,
+        streams: Callable[[str], StreamsSettings] = default_streams,
+        streams_version: Callable[[], int] = lambda: 1,
     ) -> GroupSettings:
         policy = config.group_consumer_migration_policy.lower()
         return cls(
@@ -93,7 +113,11 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
             pattern_refresh_interval_ms=config.group_consumer_regex_refresh_interval_ms,
             consumer_assignors=served_assignors(config.group_consumer_assignors),
             share_session_timeout_ms=config.group_share_session_timeout_ms,
-            streams_session_timeout_ms=config.group_streams_session_timeout_ms,
+            streams=streams,
+            serves_streams_protocol=lambda: (
+                "streams" in config.group_coordinator_rebalance_protocols and streams_version() > 0
+            ),
+            streams_group_size_max=config.group_streams_max_size,
             offset_metadata_length_max=config.offset_metadata_max_bytes,
             offsets_retention_ms=config.offsets_retention_minutes * _MS_PER_MINUTE,
             offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,

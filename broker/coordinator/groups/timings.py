@@ -3,27 +3,38 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 
-from broker.coordinator.groups.settings import Timings
+from broker.coordinator.groups.settings import StreamsSettings, Timings
 from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
 from config.dynamic import ConfigLayers
+
+T = TypeVar("T")
 
 
 class GroupTimings:
     def __init__(self, layers: Callable[[], ConfigLayers], image: Callable[[], MetadataImage]) -> None:
         self._layers = layers
         self._image = image
-        self._default: tuple[ConfigLayers, Timings] | None = None
-        """The timings of groups without a configuration of their own, which are most."""
+        self._defaults: dict[object, tuple[ConfigLayers, Any]] = {}
+        """For each kind, the settings of groups without a configuration of their own, which are most."""
 
     def of_consumer_group(self, group_id: str) -> Timings:
+        return self._of(group_id, _timings)
+
+    def of_streams_group(self, group_id: str) -> StreamsSettings:
+        return self._of(group_id, _streams)
+
+    def _of(self, group_id: str, make: Callable[[ConfigLayers, Mapping[str, str]], T]) -> T:
         layers = self._layers()
         overrides = self._image().configs.of(ConfigResource(ResourceType.GROUP, group_id))
         if overrides:
-            return _timings(layers, overrides)
-        if self._default is None or self._default[0] is not layers:
-            self._default = layers, _timings(layers, {})
-        return self._default[1]
+            return make(layers, overrides)
+        known = self._defaults.get(make)
+        if known is None or known[0] is not layers:
+            known = self._defaults[make] = layers, make(layers, {})
+        default: T = known[1]
+        return default
 
 
 def _timings(layers: ConfigLayers, overrides: Mapping[str, str]) -> Timings:
@@ -31,4 +42,19 @@ def _timings(layers: ConfigLayers, overrides: Mapping[str, str]) -> Timings:
         layers.group_number("consumer.session.timeout.ms", overrides),
         layers.group_number("consumer.heartbeat.interval.ms", overrides),
         layers.group_number("consumer.assignment.interval.ms", overrides),
+    )
+
+
+def _streams(layers: ConfigLayers, overrides: Mapping[str, str]) -> StreamsSettings:
+    return StreamsSettings(
+        Timings(
+            layers.group_number("streams.session.timeout.ms", overrides),
+            layers.group_number("streams.heartbeat.interval.ms", overrides),
+            layers.group_number("streams.assignment.interval.ms", overrides),
+        ),
+        layers.group_number("streams.initial.rebalance.delay.ms", overrides),
+        layers.group_number("streams.num.standby.replicas", overrides),
+        tuple(layers.group_list("streams.rack.aware.assignment.tags", overrides)),
+        layers.group_number("streams.task.offset.interval.ms", overrides),
+        layers.group_number("streams.acceptable.recovery.lag", overrides),
     )

@@ -1,4 +1,4 @@
-"""A group of a kind that this coordinator does not serve: a share or streams group that Apache Kafka has left in the
+"""A group of a kind that this coordinator does not serve: a share group that Apache Kafka has left in the
 log.
 
     with members   Members cannot send heartbeats here, so their sessions end a while after the shard was loaded, as
@@ -44,7 +44,6 @@ class RecordTypes(NamedTuple):
 
 RECORD_TYPES: Final = {
     GroupKind.SHARE: RecordTypes(11, 10, 14, 13, (12, 15)),
-    GroupKind.STREAMS: RecordTypes(17, 19, 22, 21, (20,), (23,)),
 }
 KIND_OF_RECORD: Final = {
     record_type: kind

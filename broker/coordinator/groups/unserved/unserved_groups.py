@@ -66,10 +66,7 @@ class UnservedGroups:
             )
         if group.is_empty:
             return
-        timeout_ms = {
-            GroupKind.SHARE: self._settings.share_session_timeout_ms,
-            GroupKind.STREAMS: self._settings.streams_session_timeout_ms,
-        }[group.kind]
+        timeout_ms = self._settings.share_session_timeout_ms
         logger.warning(
             "group %s has %d members of the %s protocol, which is not served: they are removed in %d s",
             group.group_id,

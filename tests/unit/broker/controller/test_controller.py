@@ -270,9 +270,9 @@ async def test_levels_that_are_not_served_stop_the_node_before_it_writes() -> No
     assert isinstance(fault, MetadataRefused) and "barnabas format" in str(fault)
 
     node = Node()
-    node.quorum.write(BOOTSTRAPPED, level_record("streams.version", 1))
+    node.quorum.write(BOOTSTRAPPED, level_record("streams.version", 2))
     node.quorum.elect()
-    assert not node.controller.is_active and "downgrade --feature streams.version=0" in str(node.faults[0])
+    assert not node.controller.is_active and "downgrade --feature streams.version=1" in str(node.faults[0])
 
 
 async def test_the_epoch_of_a_broker_is_the_offset_of_its_registration() -> None:

@@ -26,8 +26,8 @@ from tests.unit.broker.coordinator.groups.bench import (
     with_groups_of_offsets,
 )
 from tests.unit.broker.coordinator.groups.consumer.left_group import consumer_group
+from tests.unit.broker.coordinator.groups.left_logs import Put
 from tests.unit.broker.coordinator.groups.test_replay import put
-from tests.unit.broker.coordinator.groups.unserved.test_unserved_groups import Put
 
 GROUPS = ("g0", "g1")
 MEMBERS = 4

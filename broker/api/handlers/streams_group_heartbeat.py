@@ -1,0 +1,63 @@
+"""StreamsGroupHeartbeat (API key 88), versions 0-1: members of streams groups join, stay and leave (KIP-1071).
+
+The broker creates the missing internal topics of a topology, in the name of the member and with its rights. The answer
+does not wait for them: its status names them, with the reason if they cannot be created. Counterpart:
+KafkaApis.handleStreamsGroupHeartbeat.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from typing import Any
+
+from broker.api.handlers.context import RequestContext
+from broker.api.handlers.group_requests import client_of, with_offsets_topic
+from broker.coordinator.groups.streams.heartbeats import Heard
+from broker.coordinator.groups.streams.statuses import StatusCode, some_of
+from broker.coordinator.groups.streams.topology import check_names, topics_named
+from broker.coordinator.runtime.answers import Answer, mapped
+from protocol.acls import Operation, ResourceType
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
+
+
+def handle(
+    request: StreamsGroupHeartbeatRequest, context: RequestContext
+) -> Answer[StreamsGroupHeartbeatResponse] | Coroutine[Any, Any, Answer[StreamsGroupHeartbeatResponse]]:
+    if not context.node.groups.settings.serves_streams_protocol():
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+    context.require(Operation.READ, ResourceType.GROUP, request.group_id)
+    if request.topology is not None:
+        names = topics_named(request.topology.subtopologies)
+        try:
+            check_names(names)
+        except ApiError as error:  # The refusal of a whole request has no message.
+            return StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
+        if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, names, str):
+            raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+
+    def heartbeat() -> Answer[StreamsGroupHeartbeatResponse]:
+        heard = context.node.groups.streams.heartbeat(client_of(context), request)
+        return mapped(heard, lambda heard: _respond(heard, context))
+
+    return with_offsets_topic(context, heartbeat)
+
+
+def _respond(heard: Heard, context: RequestContext) -> StreamsGroupHeartbeatResponse:
+    for status in heard.response.status or ():
+        if status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
+            status.status_detail += _create(heard, context)
+    return heard.response
+
+
+def _create(heard: Heard, context: RequestContext) -> str:
+    """Asks for the missing topics. Returns the end of the status if that is refused, or has failed lately."""
+    if not context.allows(Operation.CREATE, ResourceType.CLUSTER, log=False):
+        refused = context.refused(Operation.CREATE, ResourceType.TOPIC, heard.to_create, lambda topic: topic.name)
+        if refused:
+            return f"; Unauthorized to CREATE on topics {some_of(sorted(refused))}."
+    # The pause lasts two heartbeats, so that every member hears of a failure.
+    pause_s = 2 * heard.response.heartbeat_interval_ms / 1000
+    failures = context.node.auto_topics.create_as_given(heard.to_create, context.origin, pause_s)
+    reasons = [f"{name} ({reason})" for name, reason in failures.items()]
+    return f"; Creation failed: {some_of(reasons, 'more')}." if reasons else ""

@@ -1,0 +1,21 @@
+"""StreamsGroupTopologyDescriptionUpdate (API key 93), version 0: a member sends the processors of its topology.
+
+Kafka hands them to a plug-in, and has none by default. Java plug-ins are not loaded here, so no heartbeat asks a member
+for a description, and this request gets Kafka's answer for that case.
+"""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from broker.api.handlers.context import RequestContext
+from protocol.acls import Operation, ResourceType
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.streams_group_topology_description_update import StreamsGroupTopologyDescriptionUpdateRequest
+
+
+def handle(request: StreamsGroupTopologyDescriptionUpdateRequest, context: RequestContext) -> NoReturn:
+    if not context.node.groups.settings.serves_streams_protocol():
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+    context.require(Operation.READ, ResourceType.GROUP, request.group_id)
+    raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "The broker has no plug-in that keeps descriptions of topologies.")

@@ -1,0 +1,256 @@
+"""StreamsGroupHeartbeat, the one request of the streams protocol: by it members join, stay, and leave.
+
+A request has all its records in one batch. Counterpart: streamsGroupHeartbeat of GroupMetadataManager.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
+from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.settings import GroupSettings
+from broker.coordinator.groups.streams import records, reports
+from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember
+from broker.coordinator.groups.streams.rebalances import Rebalances, Situation
+from broker.coordinator.groups.streams.reconciliation import Target, reconciled
+from broker.coordinator.groups.streams.sessions import Sessions
+from broker.coordinator.groups.streams.statuses import Status, StatusCode
+from broker.coordinator.groups.streams.streams_group import StreamsGroup
+from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
+from broker.coordinator.groups.streams.topology import Topology
+from broker.coordinator.runtime.shard import Outcome
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.create_topics import CreateTopicsRequest
+from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest as Request
+from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatResponse as Response
+
+logger = logging.getLogger(__name__)
+
+MISSING_TAGS_VERSION: Final = 1
+"""Clients of earlier versions fail on a status that they do not know."""
+
+
+class Heard(NamedTuple):
+    response: Response
+    to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
+    """The missing internal topics. The handler has them created, if the client has the right to."""
+
+
+class _Step(NamedTuple):
+    """A member before and after its request."""
+
+    known_as: str
+    """Its id in the group so far, which differs for a static member that is back."""
+    before: StreamsMember
+    after: StreamsMember
+
+
+class Heartbeats:
+    def __init__(
+        self,
+        groups: Mapping[str, StreamsGroup],
+        all_groups: Groups,
+        new_group: Callable[[str], StreamsGroup],
+        topics: Topics,
+        rebalances: Rebalances,
+        sessions: Sessions,
+        settings: GroupSettings,
+    ) -> None:
+        """`all_groups` has those of other kinds as well."""
+        self._groups = groups
+        self._all_groups = all_groups
+        self._new_group = new_group
+        self._topics = topics
+        self._rebalances = rebalances
+        self._sessions = sessions
+        self._settings = settings
+
+    def heartbeat(self, client: Client, request: Request, now_ms: int) -> Outcome[Heard]:
+        new: list[CoordinatorRecord] = []
+        group = self._group(request, new)
+        if request.member_epoch < JOINING_EPOCH:
+            return self._leave(group, request)
+        reported = reports.reported_tasks(request)
+        known_as, before = self._member(group, request, reported, new)
+        at = self._rebalances.situation(group, _topology(group, request, new), now_ms)
+        if reported is not None and at.layout.problem is None:
+            reports.check_tasks(reported, before, at.layout)
+        if request.task_offsets is not None or request.task_end_offsets is not None:
+            offsets = reports.reported_offsets(request, group.task_offsets.get(before.member_id, NO_OFFSETS))
+            group.note_offsets(before.member_id, offsets)
+        step = _Step(known_as, before, reports.updated(before, client, request))
+        member, delay = self._go_on(at, step, reported, new)
+        if request.shutdown_application:
+            _shut_down(group, member.member_id)
+        response = self._response(at, request, step._replace(after=member), reported)
+        statuses = _statuses(at, member, delay, client.api_version)
+        response.status = [Response.Status(status_code=code, status_detail=detail) for code, detail in statuses]
+        return Outcome(Heard(response, at.layout.to_create), new, saw=(group.group_id,))
+
+    # ---- the group and the member
+
+    def _group(self, request: Request, new: list[CoordinatorRecord]) -> StreamsGroup:
+        """Returns the group. A member that joins makes it, also in place of an empty classic one."""
+        group_id, is_joining = request.group_id, request.member_epoch == JOINING_EPOCH
+        group = self._groups.get(group_id)
+        if group is not None:
+            return group
+        present = self._all_groups.get(group_id)
+        if is_joining and isinstance(present, ClassicGroup) and present.is_empty:
+            logger.info("group %s: the empty classic group becomes a streams group", group_id)
+            new += present.tombstones()
+        elif present is not None:
+            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a streams group.")
+        elif not is_joining:
+            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Streams group {group_id} not found.")
+        return self._new_group(group_id)
+
+    def _member(
+        self, group: StreamsGroup, request: Request, reported: Tasks | None, new: list[CoordinatorRecord]
+    ) -> tuple[str, StreamsMember]:
+        """Returns the id under which the group knows the member, and the member as it was before this request."""
+        member_id, instance_id = request.member_id, request.instance_id
+        if request.member_epoch != JOINING_EPOCH:
+            member = group.checked_member(member_id, instance_id)
+            reports.check_epoch(member, request.member_epoch, reported)
+            return member_id, member
+        group.check_room(member_id, instance_id, self._settings.streams_group_size_max)
+        away = None if instance_id is None else group.static_member(instance_id)
+        if away is None or (away.member_id == member_id and away.epoch != STATIC_LEAVING_EPOCH):
+            logger.info("group %s: member %s joins", group.group_id, member_id)
+            return member_id, group.members.get(member_id) or StreamsMember(member_id=member_id)
+        if away.epoch != STATIC_LEAVING_EPOCH:
+            raise ApiError(
+                ErrorCode.UNRELEASED_INSTANCE_ID, f"Member {away.member_id} still has the instance id {instance_id}."
+            )
+        if member_id != away.member_id and member_id in group.members:
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"Another member has the id {member_id}.")
+        logger.info("group %s: static member %s is back as %s", group.group_id, instance_id, member_id)
+        back = replace(away, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
+        new += records.replacement(group.group_id, away.member_id, back, group.target.get(away.member_id, NO_TASKS))
+        return away.member_id, back
+
+    def _go_on(
+        self, at: Situation, step: _Step, reported: Tasks | None, new: list[CoordinatorRecord]
+    ) -> tuple[StreamsMember, Status | None]:
+        """Returns the member in its next state, and the reason why its assignment waits. The records go to `new`."""
+        group, (known_as, before, after) = at.group, step
+        if after != before:
+            new.append(records.member_record(group.group_id, after))
+        epoch = self._rebalances.next_epoch(at, _reason(group, step), new)
+        delay = self._rebalances.delay(at, epoch)
+        target = Target(group.assignment_epoch, group.target.get(known_as, NO_TASKS))
+        if delay is None and target.epoch < epoch:
+            members = {**group.members, known_as: after}.values()
+            target = Target(epoch, self._rebalances.assign(at, epoch, members, new)[after.member_id])
+        member = reconciled(after, target, reported, group.others(known_as, after.process_id))
+        self._sessions.prolong(group.group_id, member)
+        if member is not after:
+            new.append(records.current_record(group.group_id, member))
+            self._sessions.await_revocation(group.group_id, member)
+        return member, delay
+
+    # ---- the answer
+
+    def _response(self, at: Situation, request: Request, step: _Step, reported: Tasks | None) -> Response:
+        group, (known_as, before, member) = at.group, step
+        response = Response(
+            member_id=member.member_id,
+            member_epoch=member.epoch,
+            heartbeat_interval_ms=at.settings.timings.heartbeat_interval_ms,
+            task_offset_interval_ms=at.settings.task_offset_interval_ms,
+            acceptable_recovery_lag=at.settings.acceptable_recovery_lag,
+        )
+        has_new_tasks = member.assigned != before.assigned
+        # Kafka sends tasks only once, so a member whose answer was lost would keep its old ones.
+        may_have_missed = request.member_epoch <= member.previous_epoch and reported not in (None, member.assigned)
+        if has_new_tasks or may_have_missed or request.member_epoch == JOINING_EPOCH:
+            tasks = member.assigned.listed(Response.TaskIds)
+            response.active_tasks, response.standby_tasks, response.warmup_tasks = tasks
+        has_moved = member.endpoint != before.endpoint or (has_new_tasks and member.endpoint is not None)
+        if has_moved and group.group_id in self._groups:
+            group.endpoints.change()
+        response.endpoint_information_epoch = group.endpoints.epoch
+        if has_moved or request.endpoint_information_epoch != group.endpoints.epoch:
+            members = {**group.members, known_as: member}.values()
+            topics = self._topics.image.by_name
+            response.partitions_by_user_endpoint = group.endpoints.listed(
+                members, at.topology, at.metadata_hash, topics
+            )
+        return response
+
+    # ---- leaving
+
+    def _leave(self, group: StreamsGroup, request: Request) -> Outcome[Heard]:
+        if request.shutdown_application and not group.is_empty:
+            _shut_down(group, request.member_id)  # The member may have been removed already, after its failure.
+        member = group.checked_member(request.member_id, request.instance_id)
+        heard = Heard(Response(member_id=request.member_id, member_epoch=request.member_epoch))
+        logger.info("group %s: member %s leaves", group.group_id, member.member_id)
+        if request.member_epoch != STATIC_LEAVING_EPOCH:
+            return self._sessions.remove(group, member, heard)
+        since = dict.fromkeys(member.assigned.active, JOINING_EPOCH)
+        away = replace(member, epoch=STATIC_LEAVING_EPOCH, revoking=NO_TASKS, active_since=since)
+        return Outcome(heard, [records.current_record(group.group_id, away)], saw=(group.group_id,))
+
+
+def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord]) -> Topology:
+    """Returns the group's topology, which its first member gives it. A member with an older epoch may still join."""
+    if request.topology is None:
+        if group.topology is None:
+            raise ApiError(ErrorCode.FENCED_MEMBER_EPOCH, "The group has no topology. The member must join again.")
+        return group.topology
+    sent = Topology.of_request(request.topology)
+    if group.topology is None:
+        new.append(records.topology_record(group.group_id, sent.value))
+        return sent
+    if sent.epoch >= group.topology.epoch and not sent.is_same(group.topology):
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Topology updates are not supported yet.")
+    return group.topology
+
+
+def _reason(group: StreamsGroup, step: _Step) -> str | None:
+    """Returns the reason why the member's request begins an epoch. A static member that is merely back begins none."""
+    known_as, before, after = step
+    if known_as not in group.members:
+        return f"{after.client_id} joins"
+    has_changed = after != before if after.instance_id is None else after.placement != before.placement
+    return f"{after.client_id} has changed" if has_changed else None
+
+
+def _shut_down(group: StreamsGroup, member_id: str) -> None:
+    if group.shutdown_by is None:
+        logger.info("group %s: member %s asks all instances of the application to stop", group.group_id, member_id)
+        group.shutdown_by = member_id
+
+
+def _statuses(at: Situation, member: StreamsMember, delay: Status | None, api_version: int) -> Iterator[Status]:
+    if member.topology_epoch < at.topology.epoch:
+        yield Status(
+            StatusCode.STALE_TOPOLOGY,
+            f"The member's topology epoch {member.topology_epoch} is behind the group's topology epoch "
+            f"{at.topology.epoch}.",
+        )
+    yield from filter(None, (delay, at.layout.problem))
+    if at.group.shutdown_by is not None:
+        yield Status(
+            StatusCode.SHUTDOWN_APPLICATION,
+            f"Streams group member {at.group.shutdown_by} encountered a fatal error and requested a shutdown for the "
+            "entire application.",
+        )
+    missing = [tag for tag in at.settings.rack_aware_tags if tag not in member.tags]
+    if missing and api_version >= MISSING_TAGS_VERSION:
+        yield Status(
+            StatusCode.MISSING_CLIENT_TAGS,
+            f"Missing required client tags for rack-aware standby assignment: [{', '.join(missing)}]. "
+            "Set client.tag.NAME for each in the application.",
+        )

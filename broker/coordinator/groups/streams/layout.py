@@ -1,0 +1,153 @@
+"""A topology laid over the topics that exist: the tasks of each subtopology, and the partitions of each internal topic.
+
+    repartition topic   It has as many partitions as the widest input of the subtopology that writes it, unless the
+                        application gives a number.
+    copartition group   Topics that are joined must have equally many partitions. Repartition topics among them adapt.
+    changelog topic     It has a partition for each task of its subtopology.
+
+The numbers are exactly Apache Kafka's, because either program has to accept the topics that the other has created.
+Pure. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics.
+"""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from collections.abc import Collection, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from broker.coordinator.groups.streams.statuses import Status, StatusCode, some_of
+from broker.coordinator.groups.streams.topology import UNDECIDED, Subtopology, Topology, inputs_of, invalid
+from protocol.messages.create_topics import CreateTopicsRequest
+
+TASKS_MAX: Final = 100_000
+"""The records of a larger assignment would not fit into a batch of the default size."""
+
+_BROKER_DEFAULT: Final = -1
+
+
+class Layout(NamedTuple):
+    problem: Status | None = None
+    """The reason why no tasks can be assigned yet."""
+    task_counts: Mapping[str, int] = {}
+    """By the id of the subtopology."""
+    partition_counts: Mapping[str, int] = {}
+    """Of the internal topics."""
+    to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
+
+
+class _MismatchError(Exception):
+    """Topics have numbers of partitions that do not go together."""
+
+
+def layout_of(topology: Topology, existing: Mapping[str, int]) -> Layout:
+    """`existing` has the number of partitions of each of the topology's topics that exists. Raises ApiError if the
+    topology itself is at fault."""
+    sources = {topic for each in topology.subtopologies.values() for topic in each.source_topics}
+    if missing := sorted(sources - existing.keys()):
+        return Layout(Status(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {some_of(missing)} are missing."))
+    try:
+        return _layout(topology, existing)
+    except _MismatchError as mismatch:
+        return Layout(Status(StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(mismatch)))
+
+
+def _layout(topology: Topology, existing: Mapping[str, int]) -> Layout:
+    subtopologies = topology.subtopologies.values()
+    repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]
+    fixed = {topic.name: topic.partitions for topic in repartitioned if topic.partitions != UNDECIDED}
+    decided = _repartition_counts(subtopologies, fixed, existing)
+    if unwritten := [topic.name for topic in repartitioned if topic.name not in decided]:
+        raise invalid(f"No subtopology writes the repartition topics {some_of(unwritten)}.")
+    counts = ChainMap(dict(existing), decided)
+    internal = {topic.name for topic in repartitioned}
+    for group in _copartition_groups(subtopologies):
+        decided.update(dict.fromkeys(group & internal, _common_count(group, internal, fixed, counts)))
+    task_counts = {each.subtopology_id: _task_count(each, counts) for each in subtopologies}
+    if (total := sum(task_counts.values())) > TASKS_MAX:
+        raise invalid(f"The topology has {total} tasks; the limit is {TASKS_MAX}.")
+    for each in subtopologies:
+        decided.update({topic.name: task_counts[each.subtopology_id] for topic in each.state_changelog_topics})
+    expected = {name: fixed.get(name, decided[name]) for name in sorted(topology.internal_topics)}
+    to_create = tuple(_missing_topics(topology, expected, existing))
+    detail = f"Internal topics are missing: {some_of([topic.name for topic in to_create])}"
+    problem = Status(StatusCode.MISSING_INTERNAL_TOPICS, detail) if to_create else None
+    return Layout(problem, task_counts, expected, to_create)
+
+
+def _repartition_counts(
+    subtopologies: Collection[Subtopology], fixed: Mapping[str, int], existing: Mapping[str, int]
+) -> dict[str, int]:
+    """Passes the numbers on from the source topics. A subtopology waits until one of its inputs has a number."""
+    decided = dict(fixed)
+    waiting = [each for each in subtopologies if each.repartition_sink_topics]
+    while waiting:
+        left = []
+        for each in waiting:
+            known = [existing[topic] for topic in each.source_topics]
+            known += [decided[topic.name] for topic in each.repartition_source_topics if topic.name in decided]
+            undecided = [topic for topic in each.repartition_sink_topics if topic not in decided]
+            if known:
+                decided.update(dict.fromkeys(undecided, max(known)))
+            elif undecided:
+                left.append(each)
+        if len(left) == len(waiting):
+            names = some_of([each.subtopology_id for each in left], "more")
+            raise invalid(f"No source topic leads to the subtopologies {names}; they may form a loop.")
+        waiting = left
+    return decided
+
+
+def _copartition_groups(subtopologies: Collection[Subtopology]) -> Iterator[set[str]]:
+    for each in subtopologies:
+        for group in each.copartition_groups:
+            names = {each.source_topics[index] for index in group.source_topics}
+            names |= {each.repartition_source_topics[index].name for index in group.repartition_source_topics}
+            if names:
+                yield names
+
+
+def _common_count(group: set[str], internal: set[str], fixed: Collection[str], counts: Mapping[str, int]) -> int:
+    """Returns the number of partitions for the topics of a copartition group. Its source topics decide. If it has none,
+    the topology's fixed repartition topics decide, also outside the group, and else the widest topic does."""
+    deciding = group - internal or fixed
+    if not deciding:
+        return max(counts[topic] for topic in group)
+    count, *others = {counts[topic] for topic in deciding}
+    if others:
+        listed = ", ".join(f"{topic}={counts[topic]}" for topic in sorted(deciding))
+        raise _MismatchError(f"Following topics do not have the same number of partitions: [{{{listed}}}]")
+    for topic in sorted(group.intersection(fixed)):
+        if counts[topic] != count:
+            raise _MismatchError(
+                f"Number of partitions [{counts[topic]}] of repartition topic [{topic}] doesn't match number of "
+                f"partitions [{count}] of the source topic."
+            )
+    return count
+
+
+def _task_count(subtopology: Subtopology, counts: Mapping[str, int]) -> int:
+    inputs = inputs_of(subtopology)
+    if not inputs:
+        raise invalid(f"No source topics found for subtopology {subtopology.subtopology_id}")
+    return max(counts[topic] for topic in inputs)
+
+
+def _missing_topics(
+    topology: Topology, expected: Mapping[str, int], existing: Mapping[str, int]
+) -> Iterator[CreateTopicsRequest.CreatableTopic]:
+    for name, count in expected.items():
+        if name not in existing:
+            topic = topology.internal_topics[name]
+            yield CreateTopicsRequest.CreatableTopic(
+                name=name,
+                num_partitions=count,
+                replication_factor=topic.replication_factor or _BROKER_DEFAULT,
+                configs=[
+                    CreateTopicsRequest.CreatableTopicConfig(name=each.key, value=each.value)
+                    for each in topic.topic_configs
+                ],
+            )
+        elif existing[name] != count:
+            raise _MismatchError(
+                f"Existing topic {name} has different number of partitions: expected {count}, found {existing[name]}"
+            )

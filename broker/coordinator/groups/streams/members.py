@@ -1,0 +1,46 @@
+"""A member of a streams group: one thread of an application. The threads of one instance share a process id, and a
+directory for their state. Counterparts: StreamsGroupMember, MemberTaskOffsets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from broker.coordinator.groups.modern.members import JOINING_EPOCH, MemberWithEpoch
+from broker.coordinator.groups.streams.tasks import NO_TASKS, Task, Tasks
+
+
+class Endpoint(NamedTuple):
+    """The address at which an instance answers interactive queries (application.server)."""
+
+    host: str
+    port: int
+
+
+class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
+    previous_epoch: int = JOINING_EPOCH
+    rebalance_timeout_ms: int = -1
+    topology_epoch: int = -1
+    process_id: str = ""
+    endpoint: Endpoint | None = None
+    tags: Mapping[str, str] = {}
+    assigned: Tasks = NO_TASKS
+    revoking: Tasks = NO_TASKS
+    """The tasks that it has to give up, and may still use."""
+    active_since: Mapping[Task, int] = {}
+    """The epoch in which it got each active task, whether assigned or to be given up."""
+
+    @property
+    def placement(self) -> tuple[object, ...]:
+        """The fields that an assignment may depend on."""
+        return self.topology_epoch, self.rack_id, self.tags, self.process_id
+
+
+class TaskOffsets(NamedTuple):
+    """A member's last report of the state on its disk: for each task, sums over its changelogs. It is soft state."""
+
+    reached: Mapping[Task, int] = {}
+    ends: Mapping[Task, int] = {}
+
+
+NO_OFFSETS: Final = TaskOffsets()

@@ -1,0 +1,108 @@
+"""How a member comes from its tasks to those of the target assignment, one heartbeat after the other.
+
+First the member gives up the tasks that others are to have, and stays behind the group's epoch until it has done so.
+Then it gets each new task as soon as that is free. No two members run a task at once. No two members of one process
+hold a task in any roles, because they would share its directory. A task that only changes its role stays with the
+member throughout, so that state in memory is not lost. Pure. Counterpart: CurrentAssignmentBuilder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from broker.coordinator.groups.modern.members import MemberState
+from broker.coordinator.groups.streams.members import StreamsMember
+from broker.coordinator.groups.streams.tasks import NO_TASKS, Task, Tasks
+from protocol.errors import ApiError, ErrorCode
+
+
+class Target(NamedTuple):
+    epoch: int
+    tasks: Tasks
+
+
+class Others(NamedTuple):
+    """The hold of the other members on a task, including tasks that they have not given up yet."""
+
+    run: Callable[[Task], bool]
+    hold_in_same_process: Callable[[Task], bool]
+
+
+def reconciled(member: StreamsMember, target: Target, reported: Tasks | None, others: Others) -> StreamsMember:
+    """Returns the next state of a member, or the same one if it cannot go on. `reported` has the tasks that the member
+    says it holds, or None if it says nothing."""
+    epoch = member.epoch
+    match member.state:
+        case MemberState.STABLE if epoch == target.epoch:
+            return member
+        case MemberState.UNREVOKED_PARTITIONS:
+            if _still_has(reported, member.revoking):
+                return member
+            epoch += 1
+        case MemberState.UNKNOWN:
+            if reported != NO_TASKS:
+                raise ApiError(
+                    ErrorCode.FENCED_MEMBER_EPOCH,
+                    "The member is in a state that this coordinator does not know. It must give up all tasks and "
+                    "join again.",
+                )
+    has, wanted = member.assigned, target.tasks.in_any_role
+    given_up = Tasks(has.active - target.tasks.active, has.standby - wanted, has.warmup - wanted)
+    if given_up != NO_TASKS and _still_has(reported, given_up):
+        return _revoking(member, epoch, target.tasks, given_up)
+    return _taking(member, target, others)
+
+
+def _revoking(member: StreamsMember, epoch: int, wanted: Tasks, given_up: Tasks) -> StreamsMember:
+    has = member.assigned
+    kept = Tasks(has.active & wanted.active, wanted.standby & has.in_any_role, wanted.warmup & _copies(has))
+    return replace(
+        member,
+        state=MemberState.UNREVOKED_PARTITIONS,
+        epoch=epoch,
+        previous_epoch=member.epoch,
+        assigned=_with_awaited(kept, has, wanted),
+        revoking=given_up,
+        active_since={task: member.active_since[task] for task in has.active},
+    )
+
+
+def _taking(member: StreamsMember, target: Target, others: Others) -> StreamsMember:
+    has, wanted = member.assigned, target.tasks
+    held = has.in_any_role
+
+    def free(tasks: frozenset[Task]) -> frozenset[Task]:
+        return frozenset(task for task in tasks if task in held or not others.hold_in_same_process(task))
+
+    active = frozenset(task for task in free(wanted.active) if task in has.active or not others.run(task))
+    granted = Tasks(active, free(wanted.standby), free(wanted.warmup))
+    state = MemberState.STABLE if granted == wanted else MemberState.UNRELEASED_PARTITIONS
+    assigned = _with_awaited(granted, has, wanted)
+    if (member.state, member.epoch, has) == (state, target.epoch, assigned):
+        return member  # It goes on waiting.
+    return replace(
+        member,
+        state=state,
+        epoch=target.epoch,
+        previous_epoch=member.epoch,
+        assigned=assigned,
+        revoking=NO_TASKS,
+        active_since={task: member.active_since[task] if task in has.active else target.epoch for task in active},
+    )
+
+
+def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
+    """Adds the member's copies of the tasks that it is to run but cannot have yet."""
+    awaited = wanted.active - granted.active
+    return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))
+
+
+def _copies(tasks: Tasks) -> frozenset[Task]:
+    return tasks.standby | tasks.warmup
+
+
+def _still_has(reported: Tasks | None, given_up: Tasks) -> bool:
+    return reported is None or reported.overlaps(given_up)

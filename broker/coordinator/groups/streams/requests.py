@@ -1,0 +1,51 @@
+"""The requests of the streams protocol, on their way from the handlers to the shard."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.group_shard import GroupShard
+from broker.coordinator.groups.group_shards import GroupShards
+from broker.coordinator.groups.streams.description import DescribedGroup
+from broker.coordinator.groups.streams.heartbeats import Heard
+from broker.coordinator.groups.streams.reports import check_request
+from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.shard import Outcome
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
+
+
+class StreamsRequests:
+    def __init__(self, shards: GroupShards) -> None:
+        self._shards = shards
+
+    def heartbeat(self, client: Client, request: StreamsGroupHeartbeatRequest) -> Answer[Heard]:
+        if not self._shards.is_active:
+            return _refused(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+        try:
+            check_request(request)
+        except ApiError as error:
+            return _refused(error)
+
+        def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
+            try:
+                return shard.streams.heartbeats.heartbeat(client, request, now_ms)
+            except ApiError as error:
+                return Outcome(_refused(error), saw=(request.group_id,))
+
+        return self._shards.perform(
+            request.group_id, "streams-group-heartbeat", heartbeat, lambda error: _refused(ApiError(error))
+        )
+
+    def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
+        return self._shards.perform_by_partition(
+            group_ids,
+            "streams-group-describe",
+            lambda shard, ids: shard.streams.describe(ids),
+            lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
+        )
+
+
+def _refused(error: ApiError) -> Heard:
+    return Heard(StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None))

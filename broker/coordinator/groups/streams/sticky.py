@@ -1,0 +1,153 @@
+"""The sticky assignor: it gives each member an equal share of the tasks, and leaves a task where its state is.
+
+An active task goes to its present member, else to a member with a copy of its state, else to the process with the
+least load. Standby copies of stateful tasks go the same way, and no process gets a task twice. A member keeps tasks
+only up to its share. Tags and racks do not count, as in Apache Kafka 4.4. Pure. Counterpart: StickyTaskAssignor.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember, TaskOffsets
+from broker.coordinator.groups.streams.tasks import Task, Tasks
+
+NAME: Final = "sticky"
+
+
+def assign(
+    members: Collection[StreamsMember],
+    offsets: Mapping[str, TaskOffsets],
+    task_counts: Mapping[str, int],
+    stateful: Collection[str],
+    standby_replicas: int,
+) -> dict[str, Tasks]:
+    """Returns the tasks by member id. `task_counts` has the subtopologies, and `stateful` those with changelogs."""
+    tasks = [(name, partition) for name, count in task_counts.items() for partition in range(count)]
+    # Members keep their lowest partitions of every subtopology. So each gives up tasks of all subtopologies alike.
+    tasks.sort(key=lambda task: (task[1], task[0]))
+    copied = [task for task in reversed(tasks) if task[0] in stateful] if standby_replicas else []
+    plan = _Plan(members, offsets, len(tasks), len(tasks) + len(copied) * standby_replicas)
+    plan.place_active(tasks)
+    plan.place_standby(copied, standby_replicas)
+    return {each.member_id: Tasks(frozenset(each.active), frozenset(each.standby)) for each in plan.threads}
+
+
+class _Process:
+    def __init__(self) -> None:
+        self.threads: list[_Thread] = []
+        self.tasks: set[Task] = set()
+
+    @property
+    def load(self) -> float:
+        return len(self.tasks) / len(self.threads)
+
+
+class _Thread:
+    """A member, with the tasks that it has got so far."""
+
+    def __init__(self, member_id: str, process: _Process) -> None:
+        self.member_id = member_id
+        self.process = process
+        self.active: list[Task] = []
+        self.standby: list[Task] = []
+        self.count = 0
+
+
+class _Share:
+    """The most tasks that a member may keep. It is rounded up until the remainder is used up."""
+
+    def __init__(self, tasks: int, members: int) -> None:
+        self._tasks = tasks
+        self._members = members
+
+    @property
+    def limit(self) -> int:
+        return -(-self._tasks // self._members) if self._members else 0
+
+    def note(self, count: int) -> None:
+        """Notes that a member has come to this number of tasks."""
+        if count == self.limit:
+            self._tasks -= count
+            self._members -= 1
+
+
+class _Plan:
+    def __init__(
+        self, members: Collection[StreamsMember], offsets: Mapping[str, TaskOffsets], active: int, total: int
+    ) -> None:
+        self.threads: list[_Thread] = []
+        self._processes: dict[str, _Process] = {}
+        self._active_share = _Share(active, len(members))
+        self._total_share = _Share(total, len(members))
+        self._runners: dict[Task, _Thread] = {}
+        ranked: dict[Task, list[tuple[bool, int, int]]] = {}
+        for index, member in enumerate(members):
+            process = self._processes.setdefault(member.process_id, _Process())
+            thread = _Thread(member.member_id, process)
+            process.threads.append(thread)
+            self.threads.append(thread)
+            self._runners.update(dict.fromkeys(member.assigned.active, thread))
+            reached, standby = offsets.get(member.member_id, NO_OFFSETS).reached, member.assigned.standby
+            for task in standby.union(reached):
+                ranked.setdefault(task, []).append((task not in standby, -reached.get(task, 0), index))
+        self._keepers = {task: [self.threads[each[-1]] for each in sorted(ranks)] for task, ranks in ranked.items()}
+        """The members with a copy of a task's state: standby tasks first, then state on disk, the newest first."""
+
+    def place_active(self, tasks: list[Task]) -> None:
+        share = self._active_share
+        left = [task for task in tasks if not self._offer(self._runners.get(task), task, share)]
+        left = [task for task in left if not self._offer(self._best_keeper(task), task, share)]
+        self._spread(sorted(left), share)
+
+    def place_standby(self, tasks: list[Task], replicas: int) -> None:
+        share = self._total_share
+        left: list[Task] = []
+        for task in tasks:
+            for _ in range(min(replicas, len(self._processes) - 1)):
+                runner = self._runners.get(task)
+                if not (self._offer(runner, task, share) or self._offer(self._best_keeper(task), task, share)):
+                    left.append(task)
+        self._spread(sorted(left, reverse=True), share)
+
+    def _best_keeper(self, task: Task) -> _Thread | None:
+        """Returns the member with the best copy. One with a worse copy wins only if it has less to do, and so has its
+        process."""
+        best = None
+        for each in self._keepers.get(task, ()):
+            if task not in each.process.tasks and (
+                best is None or (each.process.load < best.process.load and each.count < best.count)
+            ):
+                best = each
+        return best
+
+    def _offer(self, thread: _Thread | None, task: Task, share: _Share) -> bool:
+        if thread is None or thread.count >= share.limit or task in thread.process.tasks:
+            return False
+        self._give(thread, task, share)
+        return True
+
+    def _spread(self, tasks: Iterable[Task], share: _Share) -> None:
+        """Gives each task to the process with the least load that lacks it, and there to the idlest member."""
+        queue = [(each.load, index, each) for index, each in enumerate(self._processes.values())]
+        heapq.heapify(queue)
+        for task in tasks:
+            taken = [heapq.heappop(queue)]
+            while task in taken[-1][-1].tasks:
+                taken.append(heapq.heappop(queue))
+            self._give(min(taken[-1][-1].threads, key=lambda each: each.count), task, share)
+            for _, index, process in taken:
+                heapq.heappush(queue, (process.load, index, process))
+
+    def _give(self, thread: _Thread, task: Task, share: _Share) -> None:
+        """`share` is that of the active tasks while these are placed."""
+        thread.process.tasks.add(task)
+        thread.count += 1
+        self._total_share.note(thread.count)
+        if share is self._active_share:
+            thread.active.append(task)
+            share.note(thread.count)
+        else:
+            thread.standby.append(task)

@@ -1,0 +1,69 @@
+"""Tasks, which a streams group assigns in place of partitions.
+
+A task is one partition number of one subtopology: it reads that partition of each of the subtopology's source topics.
+A member holds a task in one of three roles. Counterparts: TaskId, TasksTuple.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
+
+T = TypeVar("T")
+
+Task: TypeAlias = tuple[str, int]
+"""The id of a subtopology, and a partition."""
+
+
+class TaskIds(Protocol):
+    """The tasks of one subtopology in requests and records."""
+
+    subtopology_id: str
+    partitions: list[int]
+
+
+class Tasks(NamedTuple):
+    active: frozenset[Task] = frozenset()
+    """The member processes these."""
+    standby: frozenset[Task] = frozenset()
+    """The member keeps a copy of their state."""
+    warmup: frozenset[Task] = frozenset()
+    """The member builds a copy, to take them over later. No assignor of Apache Kafka 4.4 gives out this role."""
+
+    @classmethod
+    def of(cls, *roles: Iterable[TaskIds]) -> Tasks:
+        """Reads the lists of active, standby and warm-up tasks."""
+        return cls(*map(tasks_in, roles))
+
+    @property
+    def in_any_role(self) -> frozenset[Task]:
+        return self.active | self.standby | self.warmup
+
+    def is_within(self, other: Tasks) -> bool:
+        return all(mine <= theirs for mine, theirs in zip(self, other, strict=True))
+
+    def overlaps(self, other: Tasks) -> bool:
+        """Whether both have a task in the same role."""
+        return any(not mine.isdisjoint(theirs) for mine, theirs in zip(self, other, strict=True))
+
+    def listed(self, make: Callable[..., T]) -> list[list[T]]:
+        """Returns the three lists of a message, whose elements `make` makes."""
+        return [
+            [make(subtopology_id=name, partitions=partitions) for name, partitions in by_subtopology(role).items()]
+            for role in self
+        ]
+
+
+NO_TASKS: Final = Tasks()
+
+
+def tasks_in(listed: Iterable[TaskIds]) -> frozenset[Task]:
+    return frozenset((each.subtopology_id, partition) for each in listed for partition in each.partitions)
+
+
+def by_subtopology(tasks: Iterable[Task]) -> dict[str, list[int]]:
+    """Returns the partitions of each subtopology. Both are in order, so that equal tasks make equal records."""
+    partitions: dict[str, list[int]] = {}
+    for subtopology_id, partition in sorted(tasks):
+        partitions.setdefault(subtopology_id, []).append(partition)
+    return partitions
