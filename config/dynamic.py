@@ -218,12 +218,19 @@ class ConfigLayers:
             values[name] = GROUP_KEYS[name].parse(text)
             if name == _STREAMS_ASSIGNOR and values[name] not in as_list(self.effective.value(_STREAMS_ASSIGNORS)):
                 raise ConfigError(f"{name} = {text}: {_STREAMS_ASSIGNORS} does not name it")
+            if name == "errors.deadletterqueue.topic.name" and str(values[name]).startswith("__"):
+                raise ConfigError(f"{name} = {text}: must not begin with __, as internal topics do")
             _check_repetitions(GROUP_KEYS[name], text)
             self._check_group_bounds(name, values[name])
         for kind in ("consumer", "share", "streams"):
             heartbeat, session = f"{kind}.heartbeat.interval.ms", f"{kind}.session.timeout.ms"
             if as_int(values[heartbeat]) >= as_int(values[session]):
                 raise ConfigError(f"{heartbeat} ({values[heartbeat]}) must be below {session} ({values[session]})")
+
+    def group_value(self, name: str, overrides: Mapping[str, str]) -> ConfigValue:
+        """Returns the value of a key without bounds, for a group that sets `overrides`."""
+        default = self._group_default(name)
+        return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
         """Returns the value of a key for a group that sets `overrides`. The broker's bounds may have become narrower

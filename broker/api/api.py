@@ -313,6 +313,8 @@ TABLE: Final = (
     Api(73, "assign_replicas_to_dirs", at_controllers(_ACT), on_controller=CONTROL),
     Api(74, "list_config_resources", at_brokers(needs(of_cluster(Operation.DESCRIBE_CONFIGS)))),
     Api(75, "describe_topic_partitions", at_brokers(needs(each=_DESCRIBE_TOPIC))),
+    Api(78, "share_fetch", at_brokers(needs(each=[_READ_GROUP, *_READ_TOPIC])), cancel_when_gone=True),
+    Api(79, "share_acknowledge", at_brokers(needs(each=[_READ_GROUP, *_READ_TOPIC]))),
     Api(80, "add_raft_voter", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=RAFT),
     Api(81, "remove_raft_voter", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=RAFT),
     Api(82, "update_raft_voter", at_controllers(_ACT), on_controller=RAFT),

@@ -95,6 +95,13 @@ class Charges:
             quotas.fetch.add(*self.client, -size)
         return self._longer((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
+    def delivered(self, size: int) -> int:
+        """Charges a member of a share group for records that it gets in any case. Returns for how many milliseconds it
+        has to pause afterwards."""
+        quotas, self.is_charged = self._quotas, True
+        request_ms = quotas.request.record(*self.client, self.spent_percent)
+        return self._longer((quotas.fetch, quotas.fetch.record(*self.client, size)), (quotas.request, request_ms))
+
     def answered(self, told_ms: int) -> int:
         """Charges the client, unless that is done. Returns for how many milliseconds it has to pause. `told_ms` is what
         the response says already."""

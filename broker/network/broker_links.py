@@ -82,3 +82,10 @@ def to_share_coordinators(
     """Links to the brokers that keep the state of share partitions."""
     client_id = f"broker-{config.node_id}-share-persister"
     return BrokerLinks(client_id, config, clock, random, on_attempt, security, SHARE_REQUESTS_IN_FLIGHT)
+
+
+def for_dead_letters(
+    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
+) -> BrokerLinks:
+    """Links to the brokers that lead the dead letter topics of share groups."""
+    return BrokerLinks(f"broker-{config.node_id}-dead-letters", config, clock, random, on_attempt, security)

@@ -260,7 +260,7 @@ def _read(
         aborted = [] if params.is_read_committed else None  # There is something, and the answer is full.
     elif not params.is_read_committed and (recent := log.locate_recent(asked.fetch_offset, max_bytes, end_offset)):
         file, position, size = recent
-        records = _records_at(log, file, position, size)
+        records = records_at(log, file, position, size)
     else:
         found = log.read(
             asked.fetch_offset,
@@ -317,10 +317,11 @@ def _elsewhere(log: Log, asked: FetchPartition, broker_id: int) -> PartitionData
 
 def _records_of(found: LogSlice, log: Log) -> Any:
     assert found.file is not None
-    return _records_at(log, found.file, found.position, found.size)
+    return records_at(log, found.file, found.position, found.size)
 
 
-def _records_at(log: Log, file: File, position: int, size: int) -> Any:
+def records_at(log: Log, file: File, position: int, size: int) -> Any:
+    """Returns the bytes of a segment as a response holds them: copied if they are few, else as a range of the file."""
     if size <= COPIED_BYTES_MAX:
         try:
             data = file.pread_nowait(size, position)

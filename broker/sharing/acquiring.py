@@ -1,0 +1,158 @@
+"""Chooses the records that a fetch acquires. These are pure functions of `Runs`.
+
+A fetch takes three steps. `wanted` names the offsets to look for, the shell finds their batches in the log, and
+`acquire` hands them out. Records that came back go first. New ones follow, as far as the limit on locks lets them.
+Unless the member asks for a strict limit, whole batches are handed out, so both limits can be exceeded by one batch.
+
+Records that keep coming back are handed out in ever smaller portions, and alone on their last attempt. So one record
+that kills its consumers does not take its neighbours with it. Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from broker.sharing.runs import ACQUIRED, ARCHIVED, AVAILABLE, Run, Runs
+from broker.sharing.settings import ShareSettings
+
+_BATCH: Final = attrgetter("batch")
+_THROTTLED_COUNT_MIN: Final = 2
+
+
+class Taker(NamedTuple):
+    """A member, and how its fetch wants records."""
+
+    member_id: str
+    batch_size: int
+    """New records come into flight in batches of about this many."""
+    is_strict: bool
+    """The acquire mode is record_limit."""
+
+
+class Wanted(NamedTuple):
+    first_offset: int
+    last_offset: int
+    records_count: int
+
+
+class LogBatch(NamedTuple):
+    """A record batch of the log, and its place in the segment."""
+
+    base_offset: int
+    last_offset: int
+    position: int
+    size: int
+    producer_id: int
+    """-1 unless the batch has records of a transaction."""
+
+
+def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
+    """Returns the first offset that can be acquired, or None at the limit on locks."""
+    if runs.counts[AVAILABLE]:
+        for run in runs.items:
+            if run.is_free:
+                return run.first_offset
+    return runs.end_offset if runs.end_offset - runs.start_offset < settings.max_record_locks else None
+
+
+def wanted(runs: Runs, max_records: int, settings: ShareSettings) -> Wanted:
+    """Returns the offsets that a fetch would acquire from an endless log. `next_offset` must have found one."""
+    room = settings.max_record_locks - (runs.end_offset - runs.start_offset)
+    count = left = min(max_records, room) if room > 0 else max_records
+    free = runs.free()
+    first_offset = free[0].first_offset if free else runs.end_offset
+    for run in free:
+        if run.size >= left:
+            return Wanted(first_offset, run.batch[-1] if run.delivery_count else run.first_offset + left - 1, count)
+        left -= run.size
+    return Wanted(first_offset, runs.end_offset + left - 1 if room > 0 else free[-1].last_offset, count)
+
+
+def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
+    """Archives offsets that have nothing to deliver, because of compaction or an aborted transaction.
+
+    The share coordinator need not hear of them: the next leader finds the same in its log."""
+    for run in runs.between(first_offset, last_offset):
+        if run.is_free:
+            runs.set_state(runs.part(run, first_offset, last_offset), ARCHIVED)
+    runs.extend(last_offset + 1, ARCHIVED)
+    runs.drop_finished()
+
+
+def acquire(
+    runs: Runs,
+    taker: Taker,
+    asked: Wanted,
+    batches: Sequence[LogBatch],
+    aborted: Sequence[LogBatch],
+    settings: ShareSettings,
+    now_s: float,
+    now_ms: int,
+) -> list[Run]:
+    """Locks records of the batches for the member, and returns their runs. The first batch has `asked.first_offset`."""
+    if asked.last_offset >= runs.end_offset:
+        _admit(runs, batches, taker)
+    for batch in aborted:
+        skip(runs, batch.base_offset, min(batch.last_offset, runs.end_offset - 1))
+    taken = _choose(runs, taker, asked, batches[-1].last_offset, settings.delivery_count_limit)
+    lock_end_s = now_s + settings.lock_duration_ms / 1000
+    for run in taken:
+        runs.set_state(run, ACQUIRED)
+        run.delivery_count += 1
+        run.member_id, run.acquired_ms, run.lock_end_s = taker.member_id, now_ms, lock_end_s
+    return taken
+
+
+def _admit(runs: Runs, batches: Sequence[LogBatch], taker: Taker) -> None:
+    """Brings the new records of the batches into flight."""
+    if not taker.is_strict and batches[-1].base_offset - runs.end_offset >= taker.batch_size:
+        for batch in batches:
+            if batch.base_offset - runs.end_offset >= taker.batch_size:
+                runs.extend(batch.base_offset, AVAILABLE)
+    runs.extend(batches[-1].last_offset + 1, AVAILABLE)
+
+
+def _choose(runs: Runs, taker: Taker, asked: Wanted, last_offset: int, delivery_count_limit: int) -> list[Run]:
+    throttled_count = max(_THROTTLED_COUNT_MIN, (delivery_count_limit + 1) // 2)
+    free = [run for run in runs.between(asked.first_offset, last_offset) if run.is_free]
+    chosen: list[Run] = []
+    left = asked.records_count
+    for _, same_batch in groupby(free, _BATCH):
+        some = list(same_batch)
+        if left <= 0:
+            break
+        if any(run.delivery_count >= throttled_count for run in some):
+            if chosen:
+                break
+            most = _portion(some, throttled_count, delivery_count_limit)
+            return _first(runs, some, min(most, left) if taker.is_strict else most, last_offset)
+        some = _first(runs, some, left if taker.is_strict else len(some[0].batch), last_offset)
+        left -= sum([run.size for run in some])
+        chosen += some
+    return chosen
+
+
+def _portion(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
+    """Returns how many of the free records of one batch go out together. Each further attempt halves the number."""
+    attempts = next(run.delivery_count for run in free if run.delivery_count >= throttled_count)
+    most = max(1, len(free[0].batch) >> (attempts - throttled_count + 1))
+    before = 0
+    for run in free:
+        if delivery_count_limit > _THROTTLED_COUNT_MIN and run.delivery_count >= delivery_count_limit - 1:
+            return min(most, max(before, 1))
+        before += run.size
+    return most
+
+
+def _first(runs: Runs, free: Sequence[Run], count: int, last_offset: int) -> list[Run]:
+    """Returns the first `count` records of the runs, up to `last_offset`."""
+    found = []
+    for run in free:
+        if count <= 0:
+            break
+        found.append(runs.part(run, run.first_offset, min(run.first_offset + count - 1, last_offset)))
+        count -= run.size
+    return found

@@ -1,0 +1,140 @@
+"""Dead letter topics: whether a group may use one, its creation, and the way to its leader.
+
+The broker writes with its own rights. So a topic takes dead letters only if its name has the cluster's prefix, and if
+its own settings allow them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic, ShareGroupDLQMetadataCacheHelper.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final, NamedTuple
+
+from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.registrations import Endpoint
+from broker.network.peer import Peer
+from broker.replication.leader.delayed import DelayedProduce
+from broker.replication.replica import ACKS_ALL, Replica
+from broker.sharing.sharing import Sharing
+from config.definition import as_int
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import Uuid
+from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+from protocol.messages.produce import ProduceRequest, ProduceResponse
+from storage.validation import prepare_append
+
+ENABLE: Final = "errors.deadletterqueue.group.enable"
+TIMEOUT_MS: Final = 25_000
+_NEW_TOPIC: Final = {ENABLE: "true", "message.timestamp.type": "CreateTime"}
+_IS_COMING: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
+
+
+class Unusable(Exception):
+    """The topic does not take the records, and another attempt would not help."""
+
+
+class Destination(NamedTuple):
+    topic: str
+    topic_id: Uuid
+    partition: int
+    leader_id: int
+    max_message_bytes: int
+
+
+class DeadLetterTopics:
+    """Its calls raise Unusable, or else ApiError, OSError or StorageError if a later attempt may succeed."""
+
+    def __init__(self, node: Sharing) -> None:
+        self._node = node
+        self._peers: dict[int, tuple[Endpoint, Peer]] = {}
+
+    async def destination(self, name: str, source_partition: int) -> Destination:
+        layers = self._node.layers()
+        _check_name(name, layers.effective.errors_deadletterqueue_topic_name_prefix or "")
+        if name not in self._node.image().topics.by_name:
+            if not layers.effective.errors_deadletterqueue_auto_create_topics_enable:
+                raise Unusable(
+                    f"{name!r} does not exist, and errors.deadletterqueue.auto.create.topics.enable is false"
+                )
+            await self._create(name)
+        image = self._node.image()
+        topic = image.topics.by_name.get(name)
+        if topic is None or not topic.partitions:
+            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{name} is being created")
+        values = layers.topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
+        if not values[ENABLE]:
+            raise Unusable(f"topic {name} does not set {ENABLE}=true")
+        partition = source_partition % len(topic.partitions)
+        leader_id = topic.partitions[partition].leader
+        return Destination(name, topic.id, partition, leader_id, as_int(values["max.message.bytes"]))
+
+    async def produce(self, destination: Destination, batch: bytes) -> None:
+        replica = self._node.replicas.find_by_id(destination.topic_id, destination.partition)
+        try:
+            if replica is not None and replica.state.is_leader:
+                code = await self._append(replica, batch)
+            else:
+                code = await self._send(destination, batch)
+        except ApiError as error:
+            code = error.code
+        _check(code, f"topic {destination.topic} refuses them")
+
+    def close(self) -> None:
+        for _, peer in self._peers.values():
+            peer.close()
+        self._peers.clear()
+
+    async def _create(self, name: str) -> None:
+        configs = [CreateTopicsRequest.CreatableTopicConfig(name=key, value=value) for key, value in _NEW_TOPIC.items()]
+        topic = CreateTopicsRequest.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, configs=configs)
+        response = await self._node.controller.send(CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS))
+        assert isinstance(response, CreateTopicsResponse)
+        for result in response.topics:
+            if result.error_code not in _IS_COMING:
+                _check(ErrorCode(result.error_code), f"{name!r} cannot be created: {result.error_message}")
+
+    async def _append(self, replica: Replica, batch: bytes) -> ErrorCode:
+        now_ms, leader_epoch = self._node.clock.wall_ms(), replica.state.leader_epoch
+        appended = replica.append_in_turn(
+            prepare_append(batch, replica.settings.rules, now_ms=now_ms), ACKS_ALL, now_ms
+        )
+        info = (await appended).info if isinstance(appended, asyncio.Future) else appended
+        if not replica.leads_in(leader_epoch):
+            return ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if replica.log.high_watermark > info.last_offset:
+            return replica.state.acknowledgement
+        outcomes: list[ErrorCode] = []
+        delayed = DelayedProduce(asyncio.get_running_loop(), TIMEOUT_MS / 1000)
+        delayed.wait_for(replica.high_watermark_waiters, info.last_offset + 1, outcomes.append)
+        await delayed.future
+        return outcomes[0]
+
+    async def _send(self, destination: Destination, batch: bytes) -> ErrorCode:
+        endpoint = self._node.endpoint_of(destination.leader_id)
+        if endpoint is None:
+            return ErrorCode.LEADER_NOT_AVAILABLE
+        known = self._peers.get(destination.leader_id)
+        if known is None or known[0] != endpoint:
+            if known is not None:
+                known[1].close()
+            known = self._peers[destination.leader_id] = endpoint, self._node.connect(endpoint)
+        partition = ProduceRequest.PartitionProduceData(index=destination.partition, records=batch)
+        topic = ProduceRequest.TopicProduceData(
+            name=destination.topic, topic_id=destination.topic_id, partition_data=[partition]
+        )
+        response = await known[1].send(ProduceRequest(acks=ACKS_ALL, timeout_ms=TIMEOUT_MS, topic_data=[topic]))
+        assert isinstance(response, ProduceResponse)
+        return ErrorCode(response.responses[0].partition_responses[0].error_code)
+
+
+def _check_name(name: str, prefix: str) -> None:
+    if not name:
+        raise Unusable("errors.deadletterqueue.topic.name is empty")
+    if name.startswith("__"):
+        raise Unusable(f"{name!r} begins with __, as internal topics do")
+    if not name.startswith(prefix):
+        raise Unusable(f"{name!r} does not begin with {prefix!r} (errors.deadletterqueue.topic.name.prefix)")
+
+
+def _check(code: ErrorCode, problem: str) -> None:
+    if code != ErrorCode.NONE:
+        raise ApiError(code, f"{problem} ({code.name})") if code.retriable else Unusable(f"{problem} ({code.name})")

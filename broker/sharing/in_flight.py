@@ -1,0 +1,187 @@
+"""How records in flight end or come back: by acknowledgements, by the end of a lock, or by the end of a session.
+
+This is a pure state machine, and the time is an argument. Each such step returns a `Change`. The shell writes it to the
+share coordinator, and then calls `commit` or `roll_back`. Until then no member can have its records, and the start
+offset does not pass them. Acquisitions are not written, as in Kafka: a new leader knows no locks.
+
+Counterpart: SharePartition.acknowledge, releaseAcquiredRecords, releaseAcquisitionLockOnTimeout; KIP-932, KIP-1191,
+KIP-1222.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple, Protocol
+
+from broker.coordinator.share_state.values import StateBatch
+from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
+from broker.sharing.settings import ShareSettings
+from broker.sharing.views import ShareCounters
+from protocol.errors import ApiError, ErrorCode
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
+"""The types of acknowledgements."""
+_COUNT_MAX: Final = 2**31 - 1
+
+
+class AcknowledgementBatch(Protocol):
+    first_offset: int
+    last_offset: int
+    acknowledge_types: list[int]
+    """One type for all offsets, or one for each."""
+
+
+class Change(NamedTuple):
+    runs: list[Run]
+    can_roll_back: bool
+    """False if the change holds even though its write fails, as the end of a lock does."""
+
+    def state_batches(self) -> list[StateBatch]:
+        batches: list[StateBatch] = []
+        for run in self.runs:
+            first_offset, state = run.first_offset, (int(run.state), run.delivery_count)
+            if batches and batches[-1].last_offset + 1 == first_offset and batches[-1][2:] == state:
+                first_offset = batches.pop().first_offset
+            batches.append(StateBatch(first_offset, run.last_offset, *state))
+        return batches
+
+
+class InFlight:
+    __slots__ = ("_counters", "runs")
+
+    def __init__(self, start_offset: int, stored: Iterable[StateBatch], counters: ShareCounters) -> None:
+        """`stored` is sorted. Records between its batches were handed out by an earlier leader, and never came back."""
+        self._counters = counters
+        self.runs = runs = Runs(start_offset)
+        for batch in stored:
+            state = RecordState(batch.delivery_state)
+            runs.extend(batch.first_offset, AVAILABLE)
+            runs.extend(batch.last_offset + 1, AVAILABLE if state is ACQUIRED else state, batch.delivery_count)
+        runs.drop_finished()
+
+    @property
+    def delivery_complete_count(self) -> int:
+        """How many records from the start offset on are finished. The lag of a group leaves them out."""
+        counts = self.runs.counts
+        return min(counts[ACKNOWLEDGED] + counts[ARCHIVED], _COUNT_MAX)
+
+    @property
+    def next_lock_end_s(self) -> float | None:
+        return min((run.lock_end_s for run in self._acquired()), default=None)
+
+    def acknowledge(
+        self, member_id: str, batches: Sequence[AcknowledgementBatch], settings: ShareSettings, now_s: float
+    ) -> Change:
+        """Applies all acknowledgements, or raises ApiError and applies none. Offsets below the start are ignored."""
+        runs = self.runs
+        ranges = [each for batch in batches for each in _ranges(batch) if each[1] >= runs.start_offset]
+        self._check(member_id, ranges, settings)
+        changed = []
+        for first_offset, last_offset, kind in ranges:
+            self._counters.acknowledged[kind] += last_offset - max(first_offset, runs.start_offset) + 1
+            for whole in runs.between(first_offset, last_offset):
+                run = runs.part(whole, first_offset, last_offset)
+                if kind == RENEW:
+                    run.lock_end_s = now_s + settings.lock_duration_ms / 1000
+                else:
+                    run.is_rejected = kind == REJECT
+                    changed.append(self._begin(run, self._state_after(run, kind, settings)))
+        return Change(changed, can_roll_back=True)
+
+    def release(self, member_id: str, settings: ShareSettings) -> Change:
+        """Takes back all records of a member whose session has ended."""
+        return self._take_back([run for run in self._acquired() if run.member_id == member_id], settings)
+
+    def expire(self, settings: ShareSettings, now_s: float) -> Change:
+        """Takes back the records whose locks have ended."""
+        expired = [run for run in self._acquired() if run.lock_end_s <= now_s]
+        self._counters.lock_timeouts += sum(run.size for run in expired)
+        return self._take_back(expired, settings)
+
+    def archive(self, archiving: Sequence[Run]) -> Change:
+        """Finishes records that were on their way to the dead letter topic."""
+        return Change([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
+
+    def commit(self, change: Change) -> None:
+        for run in change.runs:
+            run.is_changing = False
+        self.runs.drop_finished()
+
+    def roll_back(self, change: Change) -> None:
+        """Gives the records back to their member, with the locks that they had."""
+        assert change.can_roll_back
+        for run in change.runs:
+            run.is_changing = run.is_rejected = False
+            self.runs.set_state(run, ACQUIRED)
+
+    def _acquired(self) -> list[Run]:
+        return [run for run in self.runs.items if run.state is ACQUIRED] if self.runs.counts[ACQUIRED] else []
+
+    def _take_back(self, acquired: Sequence[Run], settings: ShareSettings) -> Change:
+        return Change([self._begin(run, self._state_after(run, RELEASE, settings)) for run in acquired], False)
+
+    def _begin(self, run: Run, state: RecordState) -> Run:
+        self.runs.set_state(run, state)
+        run.is_changing = True
+        return run
+
+    def _state_after(self, run: Run, kind: int, settings: ShareSettings) -> RecordState:
+        if kind == ACCEPT:
+            return ACKNOWLEDGED
+        if kind == GAP:
+            return ARCHIVED
+        if kind == RELEASE:
+            if run.delivery_count < settings.delivery_count_limit:
+                return AVAILABLE
+            self._counters.over_delivery_limit += run.size
+        return ARCHIVING if settings.dead_letter_topic else ARCHIVED
+
+    def _check(self, member_id: str, ranges: Sequence[tuple[int, int, int]], settings: ShareSettings) -> None:
+        runs, previous = self.runs, -1
+        for first_offset, last_offset, kind in ranges:
+            if last_offset >= runs.end_offset:
+                code = ErrorCode.INVALID_REQUEST if runs.items else ErrorCode.INVALID_RECORD_STATE
+                raise ApiError(code, f"Offset {last_offset} was not handed out.")
+            if first_offset <= previous:
+                raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"Offset {first_offset} is acknowledged twice.")
+            previous = last_offset
+            for run in runs.between(first_offset, last_offset):
+                if run.state is not ACQUIRED or run.member_id != member_id:
+                    raise ApiError(ErrorCode.INVALID_RECORD_STATE, _not_held(run, first_offset))
+            if kind == RENEW and not settings.can_renew:
+                raise ApiError(
+                    ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group."
+                )
+
+
+def _not_held(run: Run, first_offset: int) -> str:
+    state = "acquired by another member" if run.state is ACQUIRED else run.state.name.lower()
+    return f"The member holds no lock on offset {max(run.first_offset, first_offset)}, which is {state}."
+
+
+def _ranges(batch: AcknowledgementBatch) -> Iterator[tuple[int, int, int]]:
+    """Yields first offset, last offset and type for each stretch of one type."""
+    kinds, offset = batch.acknowledge_types, batch.first_offset
+    if len(kinds) == 1:
+        yield offset, batch.last_offset, kinds[0]
+        return
+    for kind, same in groupby(kinds):
+        count = len(list(same))
+        yield offset, offset + count - 1, kind
+        offset += count
+
+
+def are_well_formed(batches: Iterable[AcknowledgementBatch], *, may_renew: bool) -> bool:
+    """Whether the batches are in order, and have known types for all their offsets."""
+    previous, highest = -1, RENEW if may_renew else REJECT
+    for batch in batches:
+        kinds = batch.acknowledge_types
+        if not previous <= batch.first_offset <= batch.last_offset:
+            return False
+        if len(kinds) not in (1, batch.last_offset - batch.first_offset + 1):
+            return False
+        if min(kinds) < GAP or max(kinds) > highest:
+            return False
+        previous = batch.last_offset
+    return True

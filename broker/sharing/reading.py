@@ -1,0 +1,107 @@
+"""Finds the whole batches of a log that have certain offsets. It reads their headers alone, and works on any thread.
+
+A fetch may end within a batch, but a share fetch has to know each offset that it hands out. Counterpart:
+ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from struct import Struct
+from typing import Final, NamedTuple
+
+from broker.sharing.acquiring import LogBatch
+from protocol.errors import ApiError, ErrorCode
+from protocol.records.batch import (
+    CONTROL_FLAG,
+    CURRENT_MAGIC,
+    LOG_OVERHEAD_BYTES,
+    MESSAGE_BYTES_MIN,
+    NO_PRODUCER_ID,
+    TRANSACTIONAL_FLAG,
+)
+from storage.failures import storage_error
+from storage.files import File
+from storage.log import Log
+from storage.log_slice import LogSlice
+
+_HEADER: Final = Struct(">qi4xb4xhi16xq")
+"""Base offset, length, magic, attributes, last offset delta, producer id."""
+_CHUNK_BYTES: Final = 16 * 1024
+_SMALL_BATCH_BYTES: Final = 2048
+"""After a smaller batch, one read brings many headers. After a larger one, it brings one."""
+
+
+class Search(NamedTuple):
+    first_offset: int
+    last_offset: int
+    max_bytes: int
+    is_read_committed: bool
+
+
+class Found(NamedTuple):
+    first_offset: int
+    """The first offset of the search that the log has. Compaction has removed the ones before."""
+    file: File | None
+    batches: list[LogBatch]
+    aborted: list[LogBatch]
+
+
+def readable_end(log: Log, is_read_committed: bool) -> int:
+    return log.last_stable_offset if is_read_committed else log.high_watermark
+
+
+def find_batches(log: Log, search: Search, end_offset: int, wait: bool) -> Found:
+    """Returns batches of one segment. The first may exceed `max_bytes`. Errors are those of `Log.read`."""
+    found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
+    if found.file is None or found.first_offset > search.first_offset:
+        return Found(found.first_offset, None, [], [])
+    try:
+        batches = _batches(found.file, found.position, found.position + found.size, search.last_offset, wait)
+    except BlockingIOError:
+        raise
+    except OSError as error:
+        raise storage_error(log.log_dir, error, f"reading {log.topic_partition}") from error
+    aborted = _aborted(log, found, batches) if search.is_read_committed else []
+    return Found(search.first_offset, found.file, batches, aborted)
+
+
+def _batches(file: File, position: int, end: int, last_offset: int, wait: bool) -> list[LogBatch]:
+    batches: list[LogBatch] = []
+    chunk_bytes = _HEADER.size
+    while position < end:
+        data = file.pread(chunk_bytes, position) if wait else file.pread_nowait(chunk_bytes, position)
+        if data is None:
+            raise BlockingIOError
+        if len(data) < _HEADER.size:
+            data = bytes(data).ljust(_HEADER.size, b"\0")  # Messages of the formats 0 and 1 can be that short.
+        start, limit, size = 0, len(data) - _HEADER.size, 0
+        while start <= limit and position < end:
+            base_offset, length, magic, attributes, delta, producer_id = _HEADER.unpack_from(data, start)
+            if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
+                raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"a batch at position {position} has length {length}")
+            size = length + LOG_OVERHEAD_BYTES
+            if batches and (position + size > end or base_offset > last_offset):
+                return batches
+            if magic < CURRENT_MAGIC:
+                delta = attributes = 0
+            if attributes & (TRANSACTIONAL_FLAG | CONTROL_FLAG) != TRANSACTIONAL_FLAG:
+                producer_id = NO_PRODUCER_ID
+            batches.append(LogBatch(base_offset, base_offset + delta, position, size, producer_id))
+            if base_offset + delta >= last_offset:
+                return batches
+            start += size
+            position += size
+        chunk_bytes = _CHUNK_BYTES if size < _SMALL_BATCH_BYTES else _HEADER.size
+    return batches
+
+
+def _aborted(log: Log, found: LogSlice, batches: list[LogBatch]) -> list[LogBatch]:
+    of_transactions = [batch for batch in batches if batch.producer_id != NO_PRODUCER_ID]
+    if not of_transactions:
+        return []
+    found.size = batches[-1].position + batches[-1].size - found.position
+    offsets: defaultdict[int, list[range]] = defaultdict(list)
+    for each in log.aborted_in(found, batches[0].base_offset):
+        offsets[each.producer_id].append(range(each.first_offset, each.last_offset + 1))
+    return [batch for batch in of_transactions if any(batch.last_offset in each for each in offsets[batch.producer_id])]

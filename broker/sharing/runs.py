@@ -1,0 +1,134 @@
+"""The records in flight of one share partition, as runs of offsets that are in the same state.
+
+The runs cover `start_offset` to `end_offset` without a hole. All records below are finished, and none from
+`end_offset` on was ever handed out. A run is cut only where a member treats its records differently, so the work
+depends on the number of runs and not on the number of records. Counterpart: InFlightBatch, InFlightState, RecordState.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from enum import IntEnum
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+
+class RecordState(IntEnum):
+    """The numbers are those of `__share_group_state`."""
+
+    AVAILABLE = 0
+    ACQUIRED = 1
+    ACKNOWLEDGED = 2
+    ARCHIVING = 3
+    """On its way to the dead letter topic."""
+    ARCHIVED = 4
+
+
+AVAILABLE: Final = RecordState.AVAILABLE
+ACQUIRED: Final = RecordState.ACQUIRED
+ACKNOWLEDGED: Final = RecordState.ACKNOWLEDGED
+ARCHIVING: Final = RecordState.ARCHIVING
+ARCHIVED: Final = RecordState.ARCHIVED
+
+_FIRST: Final = attrgetter("first_offset")
+_LAST: Final = attrgetter("last_offset")
+
+
+class Run(msgspec.Struct, gc=False, eq=False):
+    first_offset: int
+    last_offset: int
+    state: RecordState
+    delivery_count: int
+    batch: range
+    """The offsets that came into flight together with these. They are delivered again together, too."""
+    member_id: str = ""
+    acquired_ms: int = 0
+    lock_end_s: float = 0.0
+    """These three describe the last delivery."""
+    is_rejected: bool = False
+    is_changing: bool = False
+    """The state is on its way to the share coordinator. Until it is there, the run is neither cut nor changed."""
+
+    @property
+    def size(self) -> int:
+        return self.last_offset - self.first_offset + 1
+
+    @property
+    def is_free(self) -> bool:
+        """Whether a member can acquire it."""
+        return self.state is AVAILABLE and not self.is_changing
+
+
+class Runs:
+    __slots__ = ("counts", "end_offset", "items", "start_offset")
+
+    def __init__(self, start_offset: int) -> None:
+        self.start_offset = start_offset
+        self.end_offset = start_offset
+        self.items: list[Run] = []
+        self.counts = [0] * len(RecordState)
+        """How many records are in each state."""
+
+    def extend(self, end_offset: int, state: RecordState, delivery_count: int = 0) -> None:
+        """Adds one run up to `end_offset`, unless the runs reach that far."""
+        first = self.end_offset
+        if end_offset > first:
+            self.items.append(Run(first, end_offset - 1, state, delivery_count, range(first, end_offset)))
+            self.counts[state] += end_offset - first
+            self.end_offset = end_offset
+
+    def between(self, first_offset: int, last_offset: int) -> list[Run]:
+        """Returns the runs that have any of these offsets."""
+        items = self.items
+        return items[bisect_left(items, first_offset, key=_LAST) : bisect_right(items, last_offset, key=_FIRST)]
+
+    def free(self) -> list[Run]:
+        return [run for run in self.items if run.is_free] if self.counts[AVAILABLE] else []
+
+    def part(self, run: Run, first_offset: int, last_offset: int) -> Run:
+        """Cuts off the offsets of the run that lie outside these, and returns the run of the others."""
+        if first_offset > run.first_offset:
+            run = self._cut(run, first_offset)
+        if last_offset < run.last_offset:
+            self._cut(run, last_offset + 1)
+        return run
+
+    def _cut(self, run: Run, offset: int) -> Run:
+        assert not run.is_changing and run.first_offset < offset <= run.last_offset
+        rest = msgspec.structs.replace(run, first_offset=offset)
+        run.last_offset = offset - 1
+        self.items.insert(bisect_right(self.items, offset, key=_FIRST), rest)
+        return rest
+
+    def set_state(self, run: Run, state: RecordState) -> None:
+        if run.last_offset >= self.start_offset:  # The log's start may have passed it during a write.
+            size = run.last_offset - run.first_offset + 1
+            self.counts[run.state] -= size
+            self.counts[state] += size
+        run.state = state
+
+    def drop_finished(self) -> None:
+        """Moves the start past the records that are finished for good."""
+        offset = self.start_offset
+        for run in self.items:
+            if run.is_changing or not (run.state is ACKNOWLEDGED or run.state is ARCHIVED):
+                break
+            offset = run.last_offset + 1
+        self.drop_below(offset)
+
+    def drop_below(self, offset: int) -> None:
+        if offset <= self.start_offset:
+            return
+        gone = 0
+        for run in self.items:
+            if run.last_offset >= offset:
+                self.counts[run.state] -= offset - run.first_offset
+                run.first_offset = offset
+                break
+            self.counts[run.state] -= run.size
+            gone += 1
+        del self.items[:gone]
+        self.start_offset = offset
+        self.end_offset = max(self.end_offset, offset)

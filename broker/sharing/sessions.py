@@ -1,0 +1,122 @@
+"""Share sessions: the partitions that a member fetches from this broker, and the epoch of its next request.
+
+Epoch 0 opens a session and replaces an earlier one of the member, whose locks stay. Epoch -1 closes it, and so does the
+end of the connection that opened it. Counterpart: ShareSession, ShareSessionCache.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Final, Protocol
+
+from broker.sharing.share_fetch import PartitionId, ShareFetch
+from protocol.errors import ApiError, ErrorCode
+
+if TYPE_CHECKING:
+    from broker.sharing.manager import ShareGroup
+
+INITIAL_EPOCH: Final = 0
+FINAL_EPOCH: Final = -1
+_EPOCH_MAX: Final = 2**31 - 1
+PARTITIONS_MAX: Final = 100_000
+"""The most partitions in one session."""
+
+
+class SessionConnection(Protocol):
+    on_lost: Callable[[], None] | None
+
+    @property
+    def is_open(self) -> bool: ...
+
+
+class SessionPartition:
+    __slots__ = ("must_tell", "topic")
+
+    def __init__(self) -> None:
+        self.topic: str | None = None
+        """The name, once this broker has heard of the topic. It stays when the topic is deleted."""
+        self.must_tell = True
+        """The next answer names the partition even without records, because it is new or had an error."""
+
+
+class ShareSession:
+    __slots__ = ("connection", "epoch", "fetch", "group", "member_id", "partitions")
+
+    def __init__(self, group: ShareGroup, member_id: str, connection: SessionConnection) -> None:
+        self.group = group
+        self.member_id = member_id
+        self.connection = connection
+        self.epoch = 1
+        self.partitions: dict[PartitionId, SessionPartition] = {}
+        self.fetch: ShareFetch | None = None
+        """The fetch that waits."""
+
+    @property
+    def is_waiting(self) -> bool:
+        return self.fetch is not None and not self.fetch.done()
+
+    def update(self, added: Iterable[PartitionId], forgotten: Iterable[PartitionId]) -> None:
+        partitions = self.partitions
+        for each in added:
+            if each not in partitions:
+                if len(partitions) >= PARTITIONS_MAX:
+                    raise ApiError(ErrorCode.INVALID_REQUEST, f"A session has at most {PARTITIONS_MAX} partitions.")
+                partitions[each] = SessionPartition()
+        for each in forgotten:
+            partitions.pop(each, None)
+
+    def end_fetch(self) -> None:
+        fetch, self.fetch = self.fetch, None
+        if fetch is not None:
+            fetch.finish()
+
+
+class ShareSessions:
+    def __init__(self, on_connection_lost: Callable[[ShareSession], None]) -> None:
+        self._on_connection_lost = on_connection_lost
+        self._sessions: dict[tuple[str, str], ShareSession] = {}
+        self._of_connection: dict[SessionConnection, dict[ShareSession, None]] = {}
+
+    def __len__(self) -> int:
+        return len(self._sessions)
+
+    def __iter__(self) -> Iterator[ShareSession]:
+        return iter(self._sessions.values())
+
+    def find(self, group_id: str, member_id: str) -> ShareSession | None:
+        return self._sessions.get((group_id, member_id))
+
+    def add(self, session: ShareSession) -> None:
+        connection = session.connection
+        self._sessions[session.group.group_id, session.member_id] = session
+        self._of_connection.setdefault(connection, {})[session] = None
+        connection.on_lost = partial(self._lost, connection)
+        session.group.sessions_count += 1
+
+    def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
+        """Returns the session of a request that is not its first."""
+        session = self._sessions.get((group_id, member_id))
+        if session is None:
+            raise ApiError(ErrorCode.SHARE_SESSION_NOT_FOUND)
+        if epoch != FINAL_EPOCH:
+            if epoch != session.epoch:
+                raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH)
+            session.epoch = epoch % _EPOCH_MAX + 1
+        return session
+
+    def remove(self, session: ShareSession) -> bool:
+        """Returns False if the session has ended before."""
+        key = session.group.group_id, session.member_id
+        if self._sessions.get(key) is not session:
+            return False
+        del self._sessions[key]
+        self._of_connection.get(session.connection, {}).pop(session, None)
+        session.group.sessions_count -= 1
+        session.end_fetch()
+        return True
+
+    def _lost(self, connection: SessionConnection) -> None:
+        connection.on_lost = None
+        for session in self._of_connection.pop(connection):
+            self._on_connection_lost(session)

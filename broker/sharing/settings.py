@@ -1,0 +1,40 @@
+"""The settings of a share group that its leaders need: the group's own, and else those of the broker.
+
+Counterpart: ShareGroupConfigProvider.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from config.dynamic import ConfigLayers
+
+DEAD_LETTERS_VERSION: Final = 2
+"""The level of share.version that has dead letter topics."""
+
+
+class ShareSettings(NamedTuple):
+    lock_duration_ms: int = 30_000
+    delivery_count_limit: int = 5
+    max_record_locks: int = 2000
+    can_renew: bool = True
+    is_read_committed: bool = False
+    auto_offset_reset: str = "latest"
+    dead_letter_topic: str = ""
+    """Empty if the group has none."""
+    copies_records: bool = False
+
+
+def share_settings(layers: ConfigLayers, overrides: Mapping[str, str], share_version: int) -> ShareSettings:
+    dead_letter_topic = str(layers.group_value("errors.deadletterqueue.topic.name", overrides) or "")
+    return ShareSettings(
+        lock_duration_ms=layers.group_number("share.record.lock.duration.ms", overrides),
+        delivery_count_limit=layers.group_number("share.delivery.count.limit", overrides),
+        max_record_locks=layers.group_number("share.partition.max.record.locks", overrides),
+        can_renew=bool(layers.group_value("share.renew.acknowledge.enable", overrides)),
+        is_read_committed=layers.group_value("share.isolation.level", overrides) == "read_committed",
+        auto_offset_reset=str(layers.group_value("share.auto.offset.reset", overrides)),
+        dead_letter_topic=dead_letter_topic if share_version >= DEAD_LETTERS_VERSION else "",
+        copies_records=bool(layers.group_value("errors.deadletterqueue.copy.record.enable", overrides)),
+    )

@@ -1,0 +1,147 @@
+"""One ShareFetch: it acquires records of its partitions in their order, or waits until it can.
+
+It ends with the first records, when its time is up, or when it has no partition left to wait for. It acquires nothing
+before the partitions have `min_bytes` together, so no lock runs while it waits. Counterpart: DelayedShareFetch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import NamedTuple, TypeAlias
+
+from broker.environment.deferred import Deferred
+from broker.sharing.acquiring import Taker
+from broker.sharing.runs import Run
+from broker.sharing.settings import ShareSettings
+from broker.sharing.share_partition import SharePartition
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import Uuid
+from protocol.messages.share_fetch import ShareFetchResponse
+
+PartitionId: TypeAlias = tuple[Uuid, int]
+PartitionData = ShareFetchResponse.PartitionData
+Answers: TypeAlias = dict[PartitionId, PartitionData]
+
+
+class FetchLimits(NamedTuple):
+    max_records: int
+    max_bytes: int
+    min_bytes: int
+    max_wait_ms: int
+
+
+class ShareFetch(Deferred[None]):
+    """Once it is done, `answers` has the partitions with records or errors."""
+
+    __slots__ = ("_limits", "_taker", "_timer", "answers", "partitions", "size")
+
+    def __init__(self, taker: Taker, limits: FetchLimits, partitions: list[SharePartition], answers: Answers) -> None:
+        super().__init__()
+        self._taker = taker
+        self._limits = limits
+        self._timer: asyncio.TimerHandle | None = None
+        self.partitions = partitions
+        self.answers = answers
+        self.size = 0
+
+    def start(self) -> None:
+        limits = self._limits
+        if not self.partitions or self._attempt(is_last=limits.max_wait_ms <= 0):
+            self.finish()
+            return
+        self._timer = asyncio.get_running_loop().call_later(limits.max_wait_ms / 1000, self.look, True)
+        for partition in self.partitions:
+            partition.waiters[self] = None
+
+    def look(self, is_last: bool = False) -> None:
+        if self.done():
+            return
+        try:
+            is_complete = self._attempt(is_last=is_last)
+        except Exception as error:
+            self._stop_waiting()
+            self.set_exception(error)
+            return
+        if is_complete:
+            self.finish()
+
+    def finish(self) -> None:
+        """Ends it with the answers that it has."""
+        self._stop_waiting()
+        self.give(None)
+
+    def cancel(self) -> bool:
+        self._stop_waiting()
+        return super().cancel()
+
+    def _stop_waiting(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            for partition in self.partitions:
+                partition.waiters.pop(self, None)
+
+    def _attempt(self, *, is_last: bool) -> bool:
+        """Returns whether the fetch is complete."""
+        settings = self.partitions[0].group.settings
+        usable = [each for each in self.partitions if each.failure is None]
+        if is_last or self._has_min_bytes(usable, settings):
+            self._acquire(usable, settings)
+        has_moved = False
+        for each in self.partitions:
+            if each.failure is not None:
+                self._fail(each, each.failure)
+                has_moved |= each.failure.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        return is_last or self.size > 0 or has_moved or all(_id_of(each) in self.answers for each in self.partitions)
+
+    def _has_min_bytes(self, partitions: Sequence[SharePartition], settings: ShareSettings) -> bool:
+        min_bytes = self._limits.min_bytes
+        return min_bytes <= 1 or sum(each.available_bytes(min_bytes, settings) for each in partitions) >= min_bytes
+
+    def _acquire(self, partitions: Sequence[SharePartition], settings: ShareSettings) -> None:
+        left, room = self._limits.max_records, self._limits.max_bytes
+        for partition in partitions:
+            try:
+                delivery = partition.acquire(self._taker, left, room, settings, min_one_batch=not self.size)
+            except ApiError as error:
+                self._fail(partition, error)
+                continue
+            if delivery is None:
+                continue
+            self.answers[_id_of(partition)] = PartitionData(
+                partition_index=partition.key.partition,
+                records=delivery.records,
+                acquired_records=_acquired_records(delivery.runs),
+            )
+            count = sum([run.size for run in delivery.runs])
+            partition.group.node.counters.acquired += count
+            partition.replica.stats.bytes_out += delivery.size
+            self.size += delivery.size
+            left, room = left - count, room - delivery.size
+            # A range keeps its file open until the client has taken it.
+            if left <= 0 or room <= 0 or partition.replica.log.are_files_scarce:
+                return
+
+    def _fail(self, partition: SharePartition, error: ApiError) -> None:
+        self.answers[_id_of(partition)] = PartitionData(partition_index=partition.key.partition, error_code=error.code)
+
+
+def _id_of(partition: SharePartition) -> PartitionId:
+    return partition.key.topic_id, partition.key.partition
+
+
+def _acquired_records(runs: Sequence[Run]) -> list[ShareFetchResponse.AcquiredRecords]:
+    """Neighbours of one batch with one delivery count are told as one range."""
+    told: list[ShareFetchResponse.AcquiredRecords] = []
+    for run in runs:
+        is_neighbour = told and run.first_offset > run.batch.start and told[-1].last_offset + 1 == run.first_offset
+        if is_neighbour and told[-1].delivery_count == run.delivery_count:
+            told[-1].last_offset = run.last_offset
+        else:
+            told.append(
+                ShareFetchResponse.AcquiredRecords(
+                    first_offset=run.first_offset, last_offset=run.last_offset, delivery_count=run.delivery_count
+                )
+            )
+    return told

@@ -1,0 +1,390 @@
+"""One partition as one share group reads it: the shell around the records in flight.
+
+It loads their state from the share coordinator, finds records in the log, writes changes back, and keeps one timer for
+all locks. Fetches that wait are served in the order in which they came, and only while there are records: an append
+does not wake a hundred idle workers. A share partition lives no longer than the leadership that loaded it. After
+`close` it does nothing more. Counterpart: SharePartition.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
+from functools import partial
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+
+from broker.coordinator.share_state.values import SharePartitionKey, StateResult
+from broker.replication.leader.reading import records_at
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import READ_THREADS
+from broker.sharing import acquiring
+from broker.sharing.acquiring import Taker
+from broker.sharing.in_flight import AcknowledgementBatch, Change, InFlight
+from broker.sharing.reading import Found, Search, find_batches, readable_end
+from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
+from broker.sharing.settings import ShareSettings
+from broker.sharing.views import PartitionView, RunView
+from config.definition import offset_reset_duration_ms
+from protocol.errors import ApiError, ErrorCode, StorageError
+
+if TYPE_CHECKING:
+    from broker.sharing.manager import ShareGroup
+
+log = logging.getLogger(__name__)
+
+SEARCHES_AT_ONCE: Final = 4
+"""How often one turn of the loop looks further, after finding only gaps and aborted records."""
+_LAST: Final = attrgetter("last_offset")
+_TOLD_AS: Final = {
+    ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.GROUP_ID_NOT_FOUND: ErrorCode.GROUP_ID_NOT_FOUND,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.FENCED_STATE_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+}
+"""The errors of the share coordinator, in the terms of members."""
+_FENCING: Final = frozenset(
+    {ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+)
+
+OnWritten = Callable[[ApiError | None], None]
+
+
+class Waiter(Protocol):
+    def look(self) -> None: ...
+
+
+class Delivery(NamedTuple):
+    runs: list[Run]
+    records: Any
+    """Bytes, or ranges of a file."""
+    size: int
+
+
+class SharePartition:
+    def __init__(self, group: ShareGroup, key: SharePartitionKey, replica: Replica) -> None:
+        self.group = group
+        self.key = key
+        self.replica = replica
+        self.waiters: dict[Waiter, None] = {}
+        self.failure: ApiError | None = None
+        """The reason why it is closed."""
+        self._is_start_stored = False
+        self._node = group.node
+        self._loop = asyncio.get_running_loop()
+        self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
+        self._state_epoch = 0
+        self._records: InFlight | None = None
+        self._jobs = 0
+        """How many writes are under way, to the share coordinator or to the dead letter topic."""
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_due_s = 0.0
+        self._is_wake_scheduled = False
+        self._is_reading_disk = False
+        self._from_disk: tuple[Search, asyncio.Future[Found]] | None = None
+
+    # Its life.
+
+    def load(self) -> None:
+        self.replica.listeners[self.wake] = None
+        _when_done(self._node.persister.read(self.key, self._leader_epoch), self._on_read)
+
+    def _on_read(self, stored: StateResult) -> None:
+        if self.failure is not None:
+            return
+        if stored.error != ErrorCode.NONE:
+            self.close(_told(stored))
+            return
+        self._state_epoch = stored.state_epoch
+        self._is_start_stored = stored.start_offset >= 0
+        strategy, replica_log = self.group.settings.auto_offset_reset, self.replica.log
+        if self._is_start_stored:
+            self._begin(stored.start_offset, stored)
+        elif strategy == "latest":
+            self._begin(replica_log.high_watermark, stored)
+        elif strategy == "earliest":
+            self._begin(replica_log.log_start_offset, stored)
+        else:
+            since_ms = max(0, self._node.clock.wall_ms() - offset_reset_duration_ms(strategy))
+            limit = self.replica.settings.rules.max_decompressed_bytes
+            search = self.read_aside(partial(replica_log.offset_for_timestamp, since_ms, max_decompressed_bytes=limit))
+            search.add_done_callback(partial(self._on_time_found, stored, replica_log.high_watermark))
+
+    def _on_time_found(self, stored: StateResult, end_offset: int, search: asyncio.Future[Any]) -> None:
+        if search.cancelled() or self.failure is not None:
+            return
+        error = search.exception()
+        if error is None:
+            found = search.result()
+            self._begin(end_offset if found is None else min(found.offset, end_offset), stored)
+        else:
+            self.close(self._read_failed(error))
+
+    def _begin(self, start_offset: int, stored: StateResult) -> None:
+        self._records = records = InFlight(start_offset, stored.batches, self._node.counters)
+        archiving = [run for run in records.runs.items if run.state is ARCHIVING]
+        for run in archiving:
+            # The cause is not stored. Kafka guesses it the same way.
+            run.is_rejected = run.delivery_count < self.group.settings.delivery_count_limit
+        self._set_aside(archiving)
+        self.wake()
+
+    @property
+    def is_loaded(self) -> bool:
+        return self._records is not None
+
+    @property
+    def is_busy(self) -> bool:
+        return self._jobs > 0
+
+    def is_led(self) -> bool:
+        """Whether this broker has led the partition without a break. Two epochs at once may hide another leader."""
+        state = self.replica.state
+        if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
+            self._seen_epoch += 1
+        return self.replica.leads_in(self._seen_epoch)
+
+    def close(self, reason: ApiError) -> None:
+        if self.failure is not None:
+            return
+        self.failure = reason
+        self._from_disk = None
+        self.replica.listeners.pop(self.wake, None)
+        if self._timer is not None:
+            self._timer.cancel()
+        self.group.forget(self)
+        self.wake()
+
+    # Fetching.
+
+    def next_offset(self, settings: ShareSettings) -> int | None:
+        """Returns the offset from which a fetch would get records now, or None."""
+        if self._records is None or self._is_reading_disk:
+            return None
+        runs, replica_log = self._records.runs, self.replica.log
+        offset = acquiring.next_offset(runs, settings)
+        if offset is not None and offset < replica_log.log_start_offset:
+            runs.drop_below(replica_log.log_start_offset)
+            runs.drop_finished()
+            offset = acquiring.next_offset(runs, settings)
+        return offset if offset is not None and offset < readable_end(replica_log, settings.is_read_committed) else None
+
+    def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
+        """Returns how many bytes a fetch could get, or `max_bytes` if it has to look for itself."""
+        offset, replica_log = self.next_offset(settings), self.replica.log
+        if offset is None:
+            return 0
+        end_offset = readable_end(replica_log, settings.is_read_committed)
+        try:
+            found = replica_log.read(offset, max_bytes, max_offset=end_offset, wait=False)
+        except (ApiError, StorageError, BlockingIOError):
+            return max_bytes
+        is_in_last_segment = found.number == len(found.segments) - 1
+        return found.size if found.size and is_in_last_segment else max_bytes
+
+    def acquire(
+        self, taker: Taker, max_records: int, max_bytes: int, settings: ShareSettings, *, min_one_batch: bool
+    ) -> Delivery | None:
+        """Locks records for a member. Raises ApiError if the log cannot be read."""
+        for _ in range(SEARCHES_AT_ONCE):
+            if self._records is None or self.next_offset(settings) is None:
+                return None
+            runs, clock = self._records.runs, self._node.clock
+            asked = acquiring.wanted(runs, max_records, settings)
+            found = self._find(Search(asked.first_offset, asked.last_offset, max_bytes, settings.is_read_committed))
+            if found is None or (found.batches and found.batches[0].size > max_bytes and not min_one_batch):
+                return None
+            if not found.batches:
+                if found.first_offset <= asked.first_offset:
+                    return None
+                acquiring.skip(runs, asked.first_offset, found.first_offset - 1)
+                continue
+            now_s, now_ms = clock.monotonic(), clock.wall_ms()
+            taken = acquiring.acquire(runs, taker, asked, found.batches, found.aborted, settings, now_s, now_ms)
+            if taken:
+                return self._delivery(taken, found)
+        self.wake()
+        return None
+
+    def _find(self, search: Search) -> Found | None:
+        """Returns None if the disk has to be waited for. The fetches that wait then look again afterwards."""
+        replica_log = self.replica.log
+        end_offset = readable_end(replica_log, search.is_read_committed)
+        from_disk, self._from_disk = self._from_disk, None
+        try:
+            if from_disk is not None and from_disk[0] == search:
+                return from_disk[1].result()
+            return find_batches(replica_log, search, end_offset, False)
+        except BlockingIOError:
+            self._is_reading_disk = True
+            reading = self.read_aside(partial(find_batches, replica_log, search, end_offset, True))
+            reading.add_done_callback(partial(self._on_disk_read, search))
+            return None
+        except (ApiError, StorageError) as error:
+            if isinstance(error, ApiError) and error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                return None  # Retention is moving the log's start on another thread.
+            raise self._read_failed(error) from None
+
+    def _on_disk_read(self, search: Search, reading: asyncio.Future[Found]) -> None:
+        self._is_reading_disk = False
+        if not reading.cancelled():
+            reading.exception()  # Else asyncio would log an error that no fetch comes for.
+            self._from_disk = search, reading
+            self.wake()
+
+    def read_aside(self, read: Callable[[], Any]) -> asyncio.Future[Any]:
+        return self._node.executor.lane(f"{self.replica.log.log_dir}:read", READ_THREADS).run(read)
+
+    def _read_failed(self, error: BaseException) -> ApiError:
+        if isinstance(error, StorageError):
+            self.replica.storage_failed(error)
+            return ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
+        if isinstance(error, ApiError):
+            return error
+        log.error("%s could not be read for a share group", self.replica.topic_partition, exc_info=error)
+        return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
+
+    def _delivery(self, taken: list[Run], found: Found) -> Delivery:
+        self._watch_lock(taken[0].lock_end_s)
+        if not self._is_start_stored:
+            # Else the next leader would choose a start again, and `latest` would skip these records.
+            self._is_start_stored = True
+            self._write(Change([], can_roll_back=False))
+        batches = found.batches
+        first = batches[bisect_left(batches, taken[0].first_offset, key=_LAST)]
+        last = batches[bisect_left(batches, taken[-1].last_offset, key=_LAST)]
+        size = last.position + last.size - first.position
+        assert found.file is not None
+        try:
+            return Delivery(taken, records_at(self.replica.log, found.file, first.position, size), size)
+        except StorageError as error:
+            raise self._read_failed(error) from None
+
+    def wake(self, *_: object) -> None:
+        """Has the fetches that wait look again, after the present callback of the loop."""
+        if self.waiters and not self._is_wake_scheduled:
+            self._is_wake_scheduled = True
+            self._loop.call_soon(self._serve_waiters)
+
+    def _serve_waiters(self) -> None:
+        self._is_wake_scheduled = False
+        settings = self.group.settings
+        for waiter in list(self.waiters):
+            if self.failure is None and self.next_offset(settings) is None:
+                break
+            waiter.look()
+
+    # Acknowledging.
+
+    def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], on_written: OnWritten) -> None:
+        """Raises ApiError, or calls `on_written` now or later."""
+        if self._records is None:
+            raise ApiError(ErrorCode.INVALID_RECORD_STATE, "This leader has handed out no records yet.")
+        settings, now_s = self.group.settings, self._node.clock.monotonic()
+        change = self._records.acknowledge(member_id, batches, settings, now_s)
+        self._watch_lock(now_s + settings.lock_duration_ms / 1000)  # A renewed lock may be shorter than the old one.
+        if change.runs:
+            self._write(change, on_written)
+        else:
+            on_written(None)
+
+    def release(self, member_id: str) -> None:
+        if self._records is not None and (change := self._records.release(member_id, self.group.settings)).runs:
+            self._write(change)
+
+    def _watch_lock(self, end_s: float | None) -> None:
+        if end_s is None or self.failure is not None or (self._timer is not None and self._timer_due_s <= end_s):
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer_due_s = end_s
+        self._timer = self._loop.call_later(max(0.0, end_s - self._node.clock.monotonic()), self._expire)
+
+    def _expire(self) -> None:
+        assert self._records is not None
+        self._timer = None
+        change = self._records.expire(self.group.settings, self._node.clock.monotonic())
+        self._watch_lock(self._records.next_lock_end_s)
+        if change.runs:
+            self._write(change)
+
+    def _write(self, change: Change, on_written: OnWritten | None = None) -> None:
+        records = self._records
+        assert records is not None
+        self._jobs += 1
+        written = self._node.persister.write(
+            self.key,
+            self._state_epoch,
+            self._leader_epoch,
+            records.runs.start_offset,
+            records.delivery_complete_count,
+            change.state_batches(),
+        )
+        _when_done(written, partial(self._on_write, records, change, on_written))
+
+    def _on_write(self, records: InFlight, change: Change, on_written: OnWritten | None, result: StateResult) -> None:
+        self._jobs -= 1
+        error = None if result.error == ErrorCode.NONE else _told(result)
+        if error is not None and error.code in _FENCING:
+            self.close(error)
+        elif error is not None and change.can_roll_back:
+            records.roll_back(change)
+            self._watch_lock(records.next_lock_end_s)
+        elif self.failure is None:
+            if error is not None and not change.runs:
+                self._is_start_stored = False  # The next delivery tries again.
+            records.commit(change)
+            if records.runs.counts[ARCHIVING]:
+                self._set_aside([run for run in change.runs if run.state is ARCHIVING])
+            self.wake()
+        if on_written is not None:
+            on_written(error)
+        self.group.retire(self)
+
+    def _set_aside(self, archiving: list[Run]) -> None:
+        def written() -> None:
+            self._jobs -= 1
+            if self._records is not None and self.failure is None:
+                self._write(self._records.archive(archiving))
+
+        if archiving:
+            self._jobs += 1
+            self.group.manager.dead_letters.add(self, archiving, written)
+
+    def view(self) -> PartitionView | None:
+        if self._records is None:
+            return None
+        runs, (topic, partition) = self._records.runs, self.replica.topic_partition
+        shown, locks = _run_views(runs, self._node.clock.monotonic()), self.group.settings.max_record_locks
+        return PartitionView(self.key.group_id, topic, partition, runs.start_offset, runs.end_offset, locks, shown)
+
+
+def _run_views(runs: Runs, now_s: float) -> list[RunView]:
+    """Neighbours that look the same become one."""
+    views: list[RunView] = []
+    for run in runs.items:
+        view = RunView(run.first_offset, run.last_offset, run.state.name.lower(), run.delivery_count)
+        if run.state is ACQUIRED:
+            left_ms = max(0, round((run.lock_end_s - now_s) * 1000))
+            view = view._replace(member_id=run.member_id, acquired_ms=run.acquired_ms, lock_left_ms=left_ms)
+        if views and views[-1][2:] == view[2:]:
+            view = view._replace(first_offset=views.pop().first_offset)
+        views.append(view)
+    return views
+
+
+def _told(result: StateResult) -> ApiError:
+    return ApiError(_TOLD_AS.get(result.error, ErrorCode.UNKNOWN_SERVER_ERROR), result.message)
+
+
+def _when_done(future: asyncio.Future[StateResult], then: Callable[[StateResult], None]) -> None:
+    """A coordinator on this node often answers at once, and the request then needs no further turn of the loop."""
+    if future.done():
+        then(future.result())
+    else:
+        future.add_done_callback(lambda done: None if done.cancelled() else then(done.result()))

@@ -1,0 +1,125 @@
+"""Records that a share group gives up, on their way to its dead letter topic."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from broker.coordinator.share_state.values import StateBatch
+from broker.sharing.in_flight import ACCEPT, REJECT, RELEASE
+from config.definition import ConfigError
+from protocol.records.batch import iter_batches
+from protocol.records.record import Record
+from tests.support.waiting import until
+from tests.unit.broker.mini_cluster import MiniCluster
+from tests.unit.broker.mini_node import MiniNode, WireClient, batch, connected, mini_node, produce
+from tests.unit.broker.sharing.members import KNOWN, PROPERTIES, initialize, key_of, member_of, setting
+
+ENABLED = {"errors.deadletterqueue.group.enable": "true"}
+NAMED = setting("errors.deadletterqueue.topic.name", "dlq.t")
+COPIED = setting("errors.deadletterqueue.copy.record.enable", "true")
+
+
+@pytest.fixture
+async def node(tmp_path: Path) -> AsyncIterator[MiniNode]:
+    creating = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
+    async with mini_node(tmp_path, PROPERTIES | creating, known=[*KNOWN, NAMED]) as running:
+        await running.create_topic("t")
+        await initialize(running)
+        yield running
+
+
+def letters(node: MiniNode) -> list[Record]:
+    log = node.replicas.replica("dlq.t", 0).log
+    data = log.read(0, 1 << 24, max_offset=log.log_end_offset).read()
+    return [record for each in iter_batches(data) for record in each.records()]
+
+
+async def finished(node: MiniNode, end_offset: int) -> None:
+    await until(lambda: [view.start_offset for view in node.services.sharing.views()] == [end_offset])
+
+
+async def test_headers_name_the_record_and_the_cause(node: MiniNode, client: WireClient) -> None:
+    await node.publish(setting("share.delivery.count.limit", "2"))
+    await produce(client, "t", batch(b"a", b"b", b"c"))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        assert await member.acquire((0, 0, ACCEPT), (1, 1, REJECT), (2, 2, RELEASE)) == [(2, 2, 2)]
+        await member.acknowledge((2, 2, RELEASE))
+        await finished(node, 3)
+    rejected, exhausted = letters(node)
+    assert (rejected.key, rejected.value) == (None, None)
+    assert rejected.headers == [
+        ("__dlq.errors.topic", b"t"),
+        ("__dlq.errors.partition", b"0"),
+        ("__dlq.errors.offset", b"1"),
+        ("__dlq.errors.group", b"workers"),
+        ("__dlq.errors.delivery.count", b"1"),
+        ("__dlq.errors.message", b"Offset rejected by client."),
+    ]
+    assert [value for _, value in exhausted.headers[4:]] == [b"2", b"Offset delivery count exceeded the threshold."]
+
+
+async def test_copies_fit_the_topic(node: MiniNode, client: WireClient) -> None:
+    await node.publish(COPIED)
+    await node.create_topic("dlq.t", configs=ENABLED | {"max.message.bytes": "1000"})
+    values = [b"a" * 400, b"b" * 400, b"c" * 900, b"d"]
+    await produce(client, "t", batch(*values, compression=1))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        await member.acknowledge((0, 3, REJECT))
+        await finished(node, 4)
+    assert [each.value for each in letters(node)] == [*values[:2], None, b"d"]
+
+
+@pytest.mark.parametrize(("name", "configs", "cause"), [("dlq.t", {}, "group.enable"), ("other", ENABLED, "prefix")])
+async def test_a_topic_that_is_not_allowed_gets_nothing(
+    node: MiniNode, client: WireClient, caplog: pytest.LogCaptureFixture, name: str, configs: dict[str, str], cause: str
+) -> None:
+    await node.publish(setting("errors.deadletterqueue.topic.name", name))
+    await node.create_topic(name, configs=configs)
+    await produce(client, "t", batch(b"a"))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        await member.acknowledge((0, 0, REJECT))
+        await finished(node, 1)
+    assert node.replicas.replica(name, 0).log.log_end_offset == 0
+    assert node.services.sharing.counters.dead_letters_failed == 1 and cause in caplog.text
+
+
+async def test_a_new_leader_goes_on_with_them(node: MiniNode, client: WireClient) -> None:
+    await produce(client, "t", batch(b"a", b"b"))
+    await node.services.share_persister.write(key_of(node), 1, 0, 0, 0, [StateBatch(0, 0, 3, 1)])
+    async with member_of(node, "a") as member:
+        assert await member.acquire() == [(1, 1, 1)]
+        await finished(node, 1)
+    assert len(letters(node)) == 1
+
+
+async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    cluster = MiniCluster(tmp_path, PROPERTIES)
+    await cluster.start(2, {})
+    try:
+        node = cluster.nodes[1]
+        await cluster.publish(*KNOWN, NAMED, COPIED)
+        for name in ("t", "__share_group_state"):
+            await cluster.create_topic(name, replicas=(1,))
+        await cluster.create_topic("dlq.t", replicas=(2,), leader=-1, configs=ENABLED)
+        await initialize(node)
+        async with connected(node) as client, member_of(node, "a") as member:
+            await produce(client, "t", batch(b"a"))
+            await member.fetch()
+            await member.acknowledge((0, 0, REJECT))
+            await until(lambda: "LEADER_NOT_AVAILABLE" in caplog.text)
+            await cluster.change("dlq.t", leader=2)
+            await finished(node, 1)
+        assert [each.value for each in letters(cluster.nodes[2])] == [b"a"]
+    finally:
+        await cluster.stop()
+
+
+async def test_an_internal_topic_cannot_be_named(node: MiniNode) -> None:
+    with pytest.raises(ConfigError, match="must not begin with __"):
+        node.dynamic_config.layers.check_group({"errors.deadletterqueue.topic.name": "__consumer_offsets"})
