@@ -1,4 +1,8 @@
-"""Regular expressions of strangers: their size is bounded before they are compiled, and their time while they match."""
+"""Regular expressions of strangers: their size is bounded before they are compiled, their time and memory in a match.
+
+The console searches with RE2, which needs neither bound. But RE2 has no look-around, which schemas use for rules such
+as `^(?!test-)` and `(?=.*[0-9])`, and it has no wheel for Alpine. So schemas have `regex`.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,7 @@ import time
 from typing import Any
 
 from schemas.errors import shown
+from schemas.json_schema.backtracking import longest_text
 from schemas.limits import Budget, OverLimit
 
 # For all patterns of a schema. `regex` writes out `x{1000}`, so a repeated part counts as often as it is repeated.
@@ -19,12 +24,15 @@ _TOKEN = re.compile(
       | (?P<open>\((?!\?) | \(\?(?:[:=!>]|<[=!]|P?<\w+>|P=|[imsu-]++(?::|(?=\)))))
       | (?P<foreign>\(\?.?)
       | (?P<close>\))
-      | \{(?P<least>\d{1,20}+)(?:,\d*+)?\}
+      | \{(?P<least>\d{1,20}+)(?:,\d*+)?\}[?+]?
+      | (?P<repeat>[*+?][?+]?)
       | \\[pPNx]\{[\w =^-]*+\} | \\. | .""",
     re.VERBOSE | re.DOTALL,
 )
 # In JavaScript and Java, these classes are ASCII.
 _CLASSES = {r"\d": "[0-9]", r"\D": "[^0-9]", r"\w": "[A-Za-z0-9_]", r"\W": "[^A-Za-z0-9_]"}
+# In JavaScript, any other brace is a character. `regex` would take `{,5}` and `{e<=1}` for repetitions.
+_CLASSES["{"] = r"\{"
 _IN_SETS = {r"\d": "0-9", r"\w": "A-Za-z0-9_"}
 
 
@@ -39,18 +47,20 @@ class Pattern:
 
         self.text = text
         budget.spend(len(text))
+        tokens = list(_TOKEN.finditer(text))
         try:
-            self.compiled: Any = regex.compile(_translated(text, budget), cache_pattern=False)
+            self.compiled: Any = regex.compile(_translated(tokens, budget), cache_pattern=False)
         except (regex.error, OverflowError, KeyError) as error:
             raise ValueError(getattr(error, "msg", "it cannot be compiled")) from None
+        self.longest_text = longest_text(tokens)
 
 
-def _translated(text: str, budget: Budget) -> str:
+def _translated(tokens: list[re.Match[str]], budget: Budget) -> str:
     """Also charges the budget for repetitions."""
     pieces = []
     groups = [0]
     last = 0
-    for token in _TOKEN.finditer(text):
+    for token in tokens:
         piece = token[0]
         if token.lastgroup == "foreign":
             raise ValueError(f"JSON Schema has no groups that begin with {shown(piece)}")
@@ -59,7 +69,7 @@ def _translated(text: str, budget: Budget) -> str:
         elif token.lastgroup == "close" and len(groups) > 1:
             last = groups.pop()
             groups[-1] += last
-        elif token.lastgroup == "least" or piece == "+":
+        elif token.lastgroup == "least" or piece.startswith("+"):
             # The repetitions that must be there, and one more for all others.
             more = last * int(token["least"] or 1)
             budget.spend(more)
@@ -81,6 +91,11 @@ class Matcher:
         self._seconds_left = MAX_MATCH_SECONDS
 
     def finds(self, pattern: Pattern, text: str) -> bool:
+        if len(text) > pattern.longest_text:
+            raise OverLimit(
+                f"The pattern {shown(pattern.text)} repeats a group, so it has a limit of "
+                f"{int(pattern.longest_text):,} characters, and the string has {len(text):,}."
+            )
         start = time.thread_time()
         try:
             if self._seconds_left > 0:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import tracemalloc
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from schemas import InvalidSchema, InvalidValue, Schema, parse
-from schemas.json_schema import patterns
+from schemas.json_schema import backtracking, patterns
 from tests.unit.schemas.support import avro, error_types, json_schema, proto, record
 
 
@@ -193,6 +194,46 @@ def test_a_pattern_that_never_ends_is_given_up(monkeypatch: pytest.MonkeyPatch) 
         json_schema({"pattern": endless}).encode(text)
     old, new = json_schema({"patternProperties": {endless: {}}}), json_schema({"properties": {text: {}}})
     assert error_types(new, old) == ["LIMIT_EXCEEDED"]
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "^(a|b)*$",
+        "^(?:[a-z]{4})+$",
+        "^(a?b?c?d?){1,}$",
+        "^((((a))))*$",
+        "^(?:(?:(?:a)*?)*?)*?$",
+        "^(?:(|x){20}a)*$",
+        "^(?:(?=(a)).)*" + "(x)?" * 50,
+        "^(?:(?>a|bc))*" + "(x)?" * 50,
+        "^(?:(a){1}+)*" + "(x)?" * 50,
+        "^(?:(?=(a)*).)*$",
+        r"^\X*$",
+        r"^(a)\1*$",
+    ],
+    ids=lambda each: each[:24],
+)
+def test_a_pattern_takes_no_string_that_needs_much_memory(monkeypatch: pytest.MonkeyPatch, pattern: str) -> None:
+    monkeypatch.setattr(backtracking, "MAX_POINTS", 20_000)
+    monkeypatch.setattr(patterns, "MAX_MATCH_SECONDS", 100)
+    compiled = patterns.Pattern(pattern, patterns.pattern_budget())
+    longest = "a" * int(compiled.longest_text)
+    tracemalloc.start()
+    try:
+        assert patterns.Matcher().finds(compiled, longest)
+        assert tracemalloc.get_traced_memory()[1] <= 120 * backtracking.MAX_POINTS
+    finally:
+        tracemalloc.stop()
+    with pytest.raises(InvalidValue, match=f"repeats a group, so it has a limit of {len(longest):,} characters"):
+        json_schema({"pattern": pattern}).encode(longest + "a")
+
+
+def test_usual_patterns_take_long_strings() -> None:
+    base64 = "^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
+    for pattern, length in (("^[a-z]+?$", 4 << 20), (r"^(?!test-)(?=.*a)\w*(x|y)?$", 4 << 20), (base64, 1 << 20)):
+        assert len(json_schema({"pattern": pattern}).encode("a" * length)) == length + 2
+    assert json_schema({"pattern": "^(a){,2}{e<=1}$"}).encode("a{,2}{e<=1}")
 
 
 def test_libraries_are_imported_only_when_a_schema_needs_them() -> None:
