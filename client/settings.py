@@ -14,6 +14,9 @@ from client.credentials.errors import CredentialsError
 from client.credentials.outgoing import OPEN, PLAINTEXT, Outgoing
 from client.errors import ClientError
 
+REGISTRY_URL: Final = "schema.registry.url"
+"""The same properties may name a Schema Registry, under this key."""
+
 
 class Settings(NamedTuple):
     client_id: str = "barnabas"

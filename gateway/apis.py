@@ -31,11 +31,12 @@ CONNECTIONS_MAX: Final = 4000
 """Each producer and each consumer with schemas may keep one."""
 _LOGINS: Final = ("sasl.jaas.config", "sasl.mechanism", "java.security.auth.login.config")
 _PLUGINS: Final = re.compile(r".*(resource\.extension\.class|servlet\.initializor\.classes)")
-_OWN_KEYS: Final = re.compile(
-    r"listeners|port|host\.name|advertised\.listeners|bootstrap\.servers|debug|(schema\.registry\.)?inter\.instance\..*"
-    r"|authentication\.method|access\.control\.allow\.(origin|methods|headers)|ssl\..*|kafkastore\.connection\.url"
+_OWN_KEYS: Final = (
+    *("listeners", "port", "host.name", "advertised.listeners", "bootstrap.servers", "kafkastore.connection.url"),
+    *("debug", "inter.instance.", "schema.registry.inter.instance.", AUTHENTICATION, "ssl."),
+    *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
 )
-_CLIENT_KEYS: Final = re.compile(r"bootstrap\.servers|security\.protocol|(ssl|sasl|java|org\.apache\.kafka)\..*")
+_CLIENT_KEYS: Final = ("bootstrap.servers", "security.protocol", "ssl.", "sasl.", "java.", "org.apache.kafka.")
 _CLIENT_AUTHENTICATION: Final = {"true": "required", "false": "none"}
 
 
@@ -58,7 +59,8 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
         with_logins,
     )
     service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(surroundings)
-    unknown = [key for key in properties if not _is_among(key, module.KEYS) and not _is_heeded(api, key)]
+    heeded = (*module.KEYS, *_OWN_KEYS, *(api.client + key for key in _CLIENT_KEYS))
+    unknown = [key for key in properties if not _is_among(key, heeded)]
     if unknown:
         log.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
@@ -71,11 +73,6 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
 def _is_among(key: str, keys: Collection[str]) -> bool:
     """One of `keys` that ends with a dot stands for all that begin with it."""
     return any(key == each or (each.endswith(".") and key.startswith(each)) for each in keys)
-
-
-def _is_heeded(api: Api, key: str) -> bool:
-    is_of_client = key.startswith(api.client) and _CLIENT_KEYS.fullmatch(key.removeprefix(api.client))
-    return bool(is_of_client or _OWN_KEYS.fullmatch(key))
 
 
 def has_logins(api: Api, properties: Mapping[str, str]) -> bool:

@@ -20,13 +20,13 @@ import msgspec
 from client.addresses import parse_addresses
 from client.advice import advising_for
 from client.credentials.outgoing import OVER_SASL, read_file
+from client.settings import REGISTRY_URL
 from config.services import APIS, CONSOLE, REGISTRY, REST
 from gateway.apis import api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
 from gateway.http.service import OnDemand, Service
 
 CHANNEL: Final = 0
-REGISTRY_URL: Final = "schema.registry.url"
 QUIET_S: Final = 300.0
 """A page that is open and in view asks every few seconds."""
 LOOK_S: Final = 5.0

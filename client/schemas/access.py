@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from client.credentials.errors import CredentialsError
 from client.credentials.outgoing import read_file
 from client.errors import ClientError
+from client.settings import REGISTRY_URL
 
 if TYPE_CHECKING:
     import ssl
 
 PREFIX: Final = "schema.registry."
-URL: Final = f"{PREFIX}url"
 _BASIC: Final = "basic.auth.credentials.source"
 _USER_INFO: Final = "basic.auth.user.info"
 _BEARER: Final = "bearer.auth.credentials.source"
@@ -39,7 +39,7 @@ _OF_STORES: Final = (
     *(f"ssl.keystore.{each}" for each in ("location", "password", "type", "key", "certificate.chain")),
     *("ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.cipher.suites"),
 )
-KEYS: Final = (URL, *_OF_LOGINS, *(PREFIX + key for key in (*_OF_LOGINS, *_OF_STORES)))
+KEYS: Final = (REGISTRY_URL, *_OF_LOGINS, *(PREFIX + key for key in (*_OF_LOGINS, *_OF_STORES)))
 
 
 def _system_trust() -> ssl.SSLContext:

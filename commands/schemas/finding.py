@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from client.addresses import Address, parse_addresses
 from client.errors import ClientError
-from client.settings import Settings
+from client.settings import REGISTRY_URL, Settings
 from commands.clusters.arguments import bootstrap_of, client_of
 from commands.kafka.connecting import client_properties
 from config.services import REGISTRY
@@ -19,11 +19,12 @@ if TYPE_CHECKING:
     from client.schemas.registry import Registry
 
 VARIABLE: Final = "BARNABAS_SCHEMA_REGISTRY"
-KEY: Final = "schema.registry.url"
 NODE_PORT: Final = 9092
 CHECK_S: Final = 3.0
 LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
-NAME_IT: Final = f"name the registry by --schema-registry URL, ${VARIABLE}, or {KEY} in the file of --command-config"
+NAME_IT: Final = (
+    f"name the registry by --schema-registry URL, ${VARIABLE}, or {REGISTRY_URL} in the file of --command-config"
+)
 LOG_IN: Final = (
     "put basic.auth.user.info=USER:PASSWORD into the file of --command-config, "
     "or basic.auth.credentials.source=SASL_INHERIT to use the cluster's login"
@@ -35,7 +36,8 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
         "--schema-registry",
         metavar="URL",
         default=argparse.SUPPRESS if is_again else None,
-        help=f"the address of the registry; else ${VARIABLE}, {KEY} in FILE, or port 8081 beside localhost:9092",
+        help=f"the address of the registry; else ${VARIABLE}, {REGISTRY_URL} in FILE, "
+        "or port 8081 beside localhost:9092",
     )
 
 
@@ -56,7 +58,7 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registr
 
     bootstrap = bootstrap_of(options)
     properties = client_properties(*filter(None, [options.command_config]), servers=bootstrap)
-    named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(KEY))
+    named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(REGISTRY_URL))
     told = next((each for each in named if each and each.strip()), None)
     url = told or usual_url(bootstrap)
     if url is None:

@@ -12,8 +12,8 @@ from typing import Final
 from client.addresses import Address, parse_addresses
 from client.credentials.outgoing import OVER_SASL, PLAINTEXT
 from client.errors import ClientError
-from client.schemas.access import URL, access_of
-from client.settings import Settings, settings_of
+from client.schemas.access import access_of
+from client.settings import REGISTRY_URL, Settings, settings_of
 from commands.clusters.arguments import bootstrap_of
 from commands.clusters.user import password_in
 from commands.kafka.connecting import client_properties
@@ -35,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
     settings, has_logins = _settings(addresses, properties, wants_logins=options.logins)
     if has_logins and password:
         raise ClientError("--password-file needs a login of the console's own: give it one in --command-config")
-    registry_url = options.schema_registry or properties.get(URL, "")
+    registry_url = options.schema_registry or properties.get(REGISTRY_URL, "")
     bound = listen(options.host, options.port)
     host, port = bound.getsockname()[:2]
     ip = ip_address(host)

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, TypeVar
 from client.errors import ClientError
 from client.schemas import access
 from client.schemas.transport import endpoints_of
+from client.settings import REGISTRY_URL
 from protocol.records.compression import CompressionType
 
 T = TypeVar("T")
@@ -65,11 +66,11 @@ KEYS: Final = (*_NUMBERS, *_WORDS, *access.KEYS)
 def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
     """Raises ClientError."""
     given = {key: text.strip() for key, text in properties.items() if text.strip()}
-    fields: dict[str, object] = {"registry_url": given.get(access.URL)}
+    fields: dict[str, object] = {"registry_url": given.get(REGISTRY_URL)}
     fields |= {field: _number(key, given[key], least) for key, (field, least) in _NUMBERS.items() if key in given}
     fields |= {field: word(key, given[key], words) for key, (field, words) in _WORDS.items() if key in given}
-    if access.URL in given:
-        endpoints_of(given[access.URL])
+    if REGISTRY_URL in given:
+        endpoints_of(given[REGISTRY_URL])
     return ProxySettings(**fields)  # type: ignore[arg-type]
 
 
