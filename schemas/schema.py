@@ -39,6 +39,8 @@ class Schema(ABC):
     imports: tuple[str, ...]
     # The full name of the record or of the first message, or the title; subject name strategies use it.
     name: str | None
+    # The fields of the outermost record or messages, or the names in the outermost `properties`.
+    field_names: tuple[str, ...]
 
     def __init__(self, references: Mapping[str, Schema]) -> None:
         self.references = dict(references)

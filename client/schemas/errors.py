@@ -8,6 +8,7 @@ from client.errors import ClientError
 
 SUBJECT_NOT_FOUND: Final = 40401
 VERSION_NOT_FOUND: Final = 40402
+REFERENCE_EXISTS: Final = 42206
 
 
 class RegistryDown(ClientError):

@@ -5,6 +5,7 @@ Each call raises RegistryDown or RegistryRefused. Only schemas by id are cached,
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
@@ -13,7 +14,7 @@ import msgspec
 
 from client.schemas.access import Access
 from client.schemas.cache import Cache
-from client.schemas.errors import RegistryDown, RegistryRefused, UnusableSchema
+from client.schemas.errors import REFERENCE_EXISTS, RegistryDown, RegistryRefused, UnusableSchema
 from client.schemas.transport import Transport
 
 if TYPE_CHECKING:
@@ -26,6 +27,8 @@ JSON: Final = "JSON"
 PROTOBUF: Final = "PROTOBUF"
 LATEST: Final = "latest"
 TIMEOUT_S: Final = 30.0
+NAMED_REFERRERS_MAX: Final = 5
+_REFERRED: Final = re.compile(r"keytype=SCHEMA,subject=(.+),version=([0-9]+)\}")
 CACHED_CHARACTERS: Final = 1 << 20
 """The cache holds schemas with so much text in all. A parsed schema takes many times the room of its text."""
 LEAST_WEIGHT: Final = 1000
@@ -166,10 +169,10 @@ class Registry:
 
     def delete_subject(self, subject: str, *, permanent: bool = False) -> list[int]:
         """Returns the deleted versions. A permanent deletion must follow a soft one."""
-        return self._ask(list[int], "DELETE", _of(subject), permanent=permanent)
+        return self._delete(list[int], _of(subject), permanent)
 
     def delete_version(self, subject: str, version: int | str, *, permanent: bool = False) -> int:
-        return self._ask(int, "DELETE", f"{_of(subject)}/versions/{_part(version)}", permanent=permanent)
+        return self._delete(int, f"{_of(subject)}/versions/{_part(version)}", permanent)
 
     def level(self, subject: str | None = None) -> str | None:
         """Returns the compatibility level of the registry, or the subject's own; None if the subject has none."""
@@ -186,8 +189,26 @@ class Registry:
     def unset_level(self, subject: str | None = None) -> None:
         self._transport.ask("DELETE", _config(subject))
 
-    def _ask(self, answer: type[T], method: str, path: str, body: object = None, **flags: bool) -> T:
-        query = urlencode({name: "true" for name, is_set in flags.items() if is_set})
+    def _delete(self, answer: type[T], path: str, permanent: bool) -> T:
+        """A registry names only the version that is referred to, so this adds the versions that refer to it."""
+        try:
+            return self._ask(answer, "DELETE", path, permanent=permanent)
+        except RegistryRefused as error:
+            referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
+            if referred is None or not (names := self._referring(referred[1], referred[2], permanent)):
+                raise
+            raise RegistryRefused(error.status, error.code, f"{error} Delete {', '.join(names)} first.") from None
+
+    def _referring(self, subject: str, version: str, deleted: bool) -> list[str]:
+        ids = self._ask(list[int], "GET", f"{_of(subject)}/versions/{version}/referencedby", deleted=deleted)
+        paths = (f"/schemas/ids/{each}/versions" for each in ids[:NAMED_REFERRERS_MAX])
+        places = (
+            each for path in paths for each in self._ask(list[_Place], "GET", path, subject=subject, deleted=deleted)
+        )
+        return [f"version {each.version} of '{each.subject}'" for each in places][:NAMED_REFERRERS_MAX]
+
+    def _ask(self, answer: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+        query = urlencode({name: "true" if value is True else value for name, value in fields.items() if value})
         found = self._transport.ask(method, f"{path}?{query}" if query else path, body)
         try:
             return msgspec.convert(found, answer)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from codecs import BOM_UTF8
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import parse_qsl, unquote
@@ -59,6 +59,8 @@ def decoded(data: bytes, kind: type[T]) -> T:
     if not data.strip():
         raise ApiError(422, "The request needs a body of JSON, and has none")
     try:
+        if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):  # Windows PowerShell saves files so.
+            data = data.decode("utf-16").encode()
         return msgspec.json.decode(data.removeprefix(BOM_UTF8), type=kind, strict=False)
     except msgspec.ValidationError as error:
         raise ApiError(422, f"The body is not as expected: {error}") from None

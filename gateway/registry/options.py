@@ -23,6 +23,7 @@ _SPELLINGS: Final = {
     "timeout_ms": ("kafkastore.init.timeout.ms",),
     "level": ("schema.compatibility.level", "avro.compatibility.level"),
     "validates_new_schemas": ("schema.validate.new.schemas",),
+    "validates_fields": ("schema.validate.fields",),
     "has_mutable_modes": ("mode.mutability",),
 }
 """The keys of each field. The first one that is set counts."""
@@ -42,6 +43,7 @@ class Options(NamedTuple):
     """A request waits so long for the topic and for a leader. That outlasts the session of a leader that was killed."""
     level: str = "BACKWARD"
     validates_new_schemas: bool = True
+    validates_fields: bool = False
     has_mutable_modes: bool = True
     topic_configs: Mapping[str, str] = {}
 

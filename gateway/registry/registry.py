@@ -47,7 +47,9 @@ class Registry:
         self._timeout_s = options.timeout_ms / 1000
         own = identity_at(surroundings.url, options.is_eligible)
         defaults = Config(
-            compatibility_level=options.level, validate_new_schemas=None if options.validates_new_schemas else False
+            compatibility_level=options.level,
+            validate_new_schemas=None if options.validates_new_schemas else False,
+            validate_fields=options.validates_fields or None,
         )
         self._store = Store(self._topic(REQUEST_S), lambda: State(defaults), self._repair_soon)
         self._election = Election(own, options, self._connect, self._repair_soon)

@@ -11,6 +11,7 @@ from gateway.http.logins import Logins
 from gateway.http.service import Service, Surroundings
 from gateway.http.visitors import Visitors
 from gateway.registry.calls.call import take_context
+from gateway.registry.calls.media import check_media, content_type
 from gateway.registry.calls.table import TABLE, Row, Way
 from gateway.registry.cluster.rights import Rights
 from gateway.registry.options import KEYS, options_of
@@ -22,18 +23,13 @@ __all__ = ["KEYS", "registry_of"]
 
 BODY_BYTES_MAX: Final = 4 << 20
 """The largest schema has half of this, and JSON escapes some of its characters."""
-CONTENT_TYPES: Final = (
-    "application/vnd.schemaregistry.v1+json",
-    "application/vnd.schemaregistry+json",
-    "application/json",
-)
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
 def registry_of(surroundings: Surroundings) -> Service:
     """Returns a registry that begins to read its topic and to join its group. Raises ClientError for a bad setting."""
     door = _Door(surroundings)
-    return Service(Api(door.answer, _content_type, body_bytes_max=BODY_BYTES_MAX, explain=_explained), close=door.close)
+    return Service(Api(door.answer, content_type, body_bytes_max=BODY_BYTES_MAX, explain=_explained), close=door.close)
 
 
 class _Door:
@@ -55,6 +51,7 @@ class _Door:
             self._visitors.close()
 
     async def answer(self, request: Request) -> Any:
+        check_media(request)
         take_context(request)
         return await self._routes(request)
 
@@ -70,14 +67,6 @@ class _Door:
     def _cluster_ids(self) -> object:
         clusters = {"kafka-cluster": self._registry.cluster_id, "schema-registry-cluster": self._options.group}
         return {"scope": {"path": [], "clusters": clusters}, "id": self._registry.cluster_id}
-
-
-def _content_type(request: Request) -> str:
-    accepted = request.header("accept").lower()
-    for each in CONTENT_TYPES:
-        if each in accepted:
-            return each
-    return CONTENT_TYPES[0]
 
 
 def _explained(error: ClientError) -> ApiError:

@@ -22,6 +22,7 @@ CONSUMER_NOT_FOUND: Final = 40403
 UNKNOWN_TOPIC_OR_PARTITION: Final = 40403
 """Version 3 has this for a missing topic."""
 FORMAT_MISMATCH: Final = 40601
+DESERIALIZATION_FAILED: Final = 40801
 CONSUMER_EXISTS: Final = 40902
 ILLEGAL_STATE: Final = 40903
 TOO_LARGE: Final = 413
@@ -29,7 +30,6 @@ UNSUPPORTED_MEDIA_TYPE: Final = 415
 UNPROCESSABLE: Final = 422
 KEY_SCHEMA_MISSING: Final = 42201
 VALUE_SCHEMA_MISSING: Final = 42202
-CONVERSION_FAILED: Final = 42203
 INVALID_CONSUMER_CONFIG: Final = 42204
 INVALID_SCHEMA: Final = 42205
 SERIALIZATION_FAILED: Final = 42207
@@ -37,11 +37,17 @@ TOO_MANY: Final = 429
 KAFKA_ERROR: Final = 50002
 KAFKA_RETRIABLE_ERROR: Final = 50003
 
+
+class UnreadableRecord(ClientError):
+    """A stored value is not in the format of its consumer."""
+
+
 _OF_KINDS: Final = {
     LoginRefused: NOT_LOGGED_IN,
     NoSuchPartition: PARTITION_NOT_FOUND,
     IllegalState: ILLEGAL_STATE,
-    Misfit: CONVERSION_FAILED,
+    Misfit: BAD_REQUEST,
+    UnreadableRecord: DESERIALIZATION_FAILED,
     UnusableSchema: INVALID_SCHEMA,
     RegistryDown: KAFKA_RETRIABLE_ERROR,
 }
@@ -95,4 +101,4 @@ def explained_v3(error: ClientError) -> ApiError:
     answer = explained(error)
     if answer.code in (TOPIC_NOT_FOUND, PARTITION_NOT_FOUND):
         return ApiError(UNKNOWN_TOPIC_OR_PARTITION, str(answer))
-    return ApiError(BAD_REQUEST, str(answer)) if answer.code == CONVERSION_FAILED else answer
+    return answer

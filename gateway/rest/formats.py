@@ -12,6 +12,7 @@ import msgspec
 from client.schemas.errors import Misfit
 from client.schemas.registry import AVRO, JSON, PROTOBUF
 from client.schemas.serde import value_of
+from gateway.http.media import accepted, media_type
 
 BINARY: Final = "binary"
 PLAIN_JSON: Final = "json"
@@ -20,7 +21,8 @@ SCHEMA_TYPES: Final = {"avro": AVRO, "jsonschema": JSON, "protobuf": PROTOBUF}
 FORMATS: Final = (BINARY, PLAIN_JSON, *SCHEMA_TYPES)
 V2: Final = "application/vnd.kafka.v2+json"
 NULL: Final = msgspec.Raw(b"null")
-_EMBEDDED: Final = re.compile(r"application/vnd\.kafka\.(\w+)\.v2\+json", re.IGNORECASE)
+_EMBEDDED: Final = re.compile(r"application/vnd\.kafka\.(?!v\d)(\w+)(?:\.v[12])?\+json", re.IGNORECASE)
+_WITHOUT_FORMAT: Final = re.compile(r"application/(?:vnd\.kafka(?:\.v[12])?\+json|json|octet-stream)")
 
 
 def content_type_of(format: str) -> str:
@@ -30,6 +32,18 @@ def content_type_of(format: str) -> str:
 def formats_in(header: str) -> list[str]:
     """Returns the embedded formats that a header `Accept` or `Content-Type` names."""
     return [each.lower() for each in _EMBEDDED.findall(header)]
+
+
+def format_of(content_type: str) -> str | None:
+    """As Confluent's manual says, a less specific type stands for binary."""
+    if _WITHOUT_FORMAT.fullmatch(media_type(content_type)):
+        return BINARY
+    return next((each for each in formats_in(content_type) if each in FORMATS), None)
+
+
+def takes_json(accept: str) -> bool:
+    ranges = (each.partition("/") for each in accepted(accept))
+    return any(kind in ("application", "*") and rest.rpartition("+")[2] in ("json", "*") for kind, _, rest in ranges)
 
 
 def from_base64(data: msgspec.Raw) -> bytes:

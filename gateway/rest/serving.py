@@ -7,11 +7,12 @@ from typing import Any, Final
 
 from client.errors import ClientError
 from gateway.http.api import Api, Request, Routes
+from gateway.http.media import not_acceptable
 from gateway.http.service import Service, Surroundings
 from gateway.rest import settings
 from gateway.rest.callers import ADVERTISING, Callers
 from gateway.rest.errors import explained, explained_v3
-from gateway.rest.formats import V2
+from gateway.rest.formats import V2, takes_json
 from gateway.rest.v2 import produce
 from gateway.rest.v2 import topics as v2_topics
 from gateway.rest.v2.consumers import ConsumerCalls
@@ -34,6 +35,8 @@ def rest_proxy_of(surroundings: Surroundings) -> Service:
     routes.add("POST", CLUSTER + "/topics/{topic}/records", partial(records.produce, callers))
 
     async def handle(request: Request) -> Any:
+        if not _is_v3(request) and not takes_json(request.header("accept")):
+            raise not_acceptable()
         try:
             return await routes(request)
         except ClientError as error:

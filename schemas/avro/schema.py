@@ -32,6 +32,7 @@ class AvroSchema(Schema):
         self._known = [other._root.name for other in others if other._root.name]
         self.imports = tuple(parser.imports)
         self.name = self._root.name or None
+        self.field_names = tuple(self._root.fields)
         self.text = printed(self._root, self._known)
 
     def _normalized(self) -> str:

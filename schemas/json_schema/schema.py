@@ -34,6 +34,8 @@ class JsonSchema(Schema):
         self.imports = self._graph.imports
         title = root.get("title") if isinstance(root, dict) else None
         self.name = title if isinstance(title, str) else None
+        properties = root.get("properties") if isinstance(root, dict) else None
+        self.field_names = tuple(properties) if isinstance(properties, dict) else ()
 
     def _normalized(self) -> str:
         return json_text.dump(json_text.with_sorted_keys(self._document.top.root))

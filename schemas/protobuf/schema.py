@@ -37,6 +37,7 @@ class ProtobufSchema(Schema):
         file = self._with_messages().file
         names = [each.name for each in file.messages or file.enums]
         self.name = inside(file.package, names[0]) if names else None
+        self.field_names = tuple(field.name for each in file.messages for field, _ in each.all_fields())
 
     def _with_messages(self) -> Unit:
         """A file that only passes on a public import stands for that file."""

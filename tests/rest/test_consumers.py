@@ -166,7 +166,7 @@ def test_a_record_in_another_format_stops_its_partition_alone(proxy: Proxy, uniq
     consumer = proxy.consumer(unique("g"), topic)
     assert consumer.records(1) == [_at(topic, key=b64("plain"), value=1, offset=0)]
     answer = consumer.failure()
-    assert answer.error == (500, 50002)
+    assert answer.error == (408, 40801)
     assert f"offset 1 of {topic}-0" in answer.json["message"]
     proxy.write(topic, "other", partition=1)
     assert (

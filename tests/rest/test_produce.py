@@ -101,16 +101,19 @@ def test_a_topic_that_was_created_again_takes_records(proxy: Proxy, unique: Uniq
 @pytest.mark.parametrize(
     ("format", "body", "error", "cause"),
     [
-        ("binary", {"records": [{"value": "YQ=="}, {"value": "a b!"}]}, (422, 42203), "records[1].value"),
-        ("binary", {"records": [{"key": {"a": 1}}]}, (422, 42203), "records[0].key: it must be a string"),
+        ("binary", {"records": [{"value": "YQ=="}, {"value": "a b!"}]}, (400, 400), "records[1].value"),
+        ("binary", {"records": [{"key": {"a": 1}}]}, (400, 400), "records[0].key: it must be a string"),
         ("json", {"records": [{"key": 1, "vaule": 1}]}, (422, 422), "vaule"),
-        ("json", {"records": [1]}, (422, 422), "records[0]"),
+        ("json", {"records": [1]}, (400, 400), "records[0]"),
+        ("json", {"records": "a"}, (400, 400), "an array"),
+        ("json", {"records": None}, (422, 422), "empty"),
+        ("binary", {"records": [{"value": 1}]}, (400, 400), "for JSON, send Content-Type"),
         ("json", {"records": []}, (422, 422), "empty"),
         ("json", {"value": 1}, (422, 422), "records"),
         ("json", {"records": [{}] * (RECORDS_MAX + 1)}, (413, 413), "50000"),
         ("json", b"", (422, 422), "none"),
         ("json", b'{"records": [', (400, 400), "not JSON"),
-        ("json", b'{"records": [{"value": "\xff"}]}', (422, 42203), "UTF-8"),
+        ("json", b'{"records": [{"value": "\xff"}]}', (400, 400), "UTF-8"),
         ("json", b'{"records": [{"value": ' + b"[" * 100_000, (400, 400), "nested"),
         ("avro", {"records": [{"key": 1}]}, (422, 42201), "key_schema"),
         ("avro", {"records": [{"value": 1}]}, (422, 42202), "value_schema"),
@@ -123,6 +126,25 @@ def test_a_bad_request_writes_nothing(proxy: Proxy, format: str, body: Any, erro
     assert answer.error == error
     assert cause in answer.json["message"]
     assert "untouched" not in proxy.get("/topics")
+
+
+def test_a_less_specific_content_type_stands_for_binary(proxy: Proxy, unique: Unique) -> None:
+    topic, body = proxy.topic(unique("t")), {"records": [{"value": b64("a")}]}
+
+    def status(kind: str) -> int:
+        return proxy.ask("POST", f"/topics/{topic}", body, f"application/{kind}").status
+
+    binary = ("vnd.kafka.v2+json", "vnd.kafka+json", "vnd.kafka.binary.v1+json", "JSON; charset=utf-8", "octet-stream")
+    assert {status(each) for each in binary} == {status("vnd.kafka.json+json")} == {200}
+    assert {status(each) for each in ("vnd.kafka.v3+json", "vnd.kafka.avro.v0+json", "vnd.kafka", "text")} == {415}
+    assert _stored(proxy, topic) == [(None, b"a")] * len(binary) + [(None, b'"YQ=="')]
+
+
+def test_a_caller_must_accept_json(proxy: Proxy) -> None:
+    for accept in ("", "application/*", "application/json", "text/html, */*;q=0.8", "application/vnd.kafka.v2+json"):
+        assert proxy.ask("GET", "/brokers", accept=accept).status == 200
+    for accept in ("text/*", "application/octet-stream", "application/json;q=0"):
+        assert proxy.ask("GET", "/brokers", accept=accept).error == (406, 406)
 
 
 def test_a_stream_answers_each_record(proxy: Proxy, unique: Unique) -> None:

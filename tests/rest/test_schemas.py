@@ -78,14 +78,14 @@ def test_version_2_takes_a_schema_or_its_id(proxy: Proxy, unique: Unique) -> Non
     # An id decides the language, so keys and values can differ in it.
     assert proxy.produce(topic, "protobuf", {"key": 2}, **ids).json | {"offsets": None} == ids | {"offsets": None}
     for to, format, fields, code, cause in (
-        (topic, "avro", ids, 42203, "records[1].value"),
+        (topic, "avro", ids, 400, "records[1].value"),
         (topic, "avro", {"value_schema": "{"}, 42205, "JSON"),
         (topic, "avro", {"value_schema": OTHER_AVRO}, 42207, "incompatible"),
         (topic, "avro", {"value_schema_id": 99999}, 42207, "not found"),
         (other, "avro", ids, 42207, f"{other}-key"),
     ):
         answer = proxy.produce(to, format, {"value": ORDER}, {"value": {"total": "many"}}, **fields)
-        assert (answer.error, cause in answer.json["message"]) == ((422, code), True), answer
+        assert (answer.error, cause in answer.json["message"]) == ((int(str(code)[:3]), code), True), answer
     produce(proxy.bootstrap, topic, [framed(99999, b"")])
     consumer = proxy.consumer(unique("g"), topic, format="avro")
     assert [(each["key"], each["value"] is None) for each in consumer.records(2)] == [(1, False), (2, True)]
@@ -217,5 +217,6 @@ def test_references_and_completion(schema: Schema, proxy: Proxy, unique: Unique,
     assert rows(run(proxy, f"consume {cart} -e --decode"))[0]["value"] == {"orders": [ORDER]}
     refused = schema("delete", order, copy, "-y")
     assert (refused.code, f"{order}: " in refused.errors, json.loads(refused.out)["subject"]) == (1, True, copy)
+    assert f"Delete version 1 of '{cart}'" in refused.errors
     options = parser_of("schema").parse_args(["list", "--schema-registry", proxy.registry_url])
     assert wait_until(lambda: {order, cart} <= {*names_of("subject", options)})

@@ -31,6 +31,8 @@ def schema(call: Call) -> dict[str, Any]:
         fields = {"subject": version.subject, "version": version.version, **fields}
     if call.request.flag("fetchMaxId"):
         fields["maxId"] = call.state.highest_ids[context_of(version.subject)]
+    if call.request.flag("includeSubjects"):  # Karapace has this option.
+        fields["subjects"] = subjects(call)
     return fields
 
 

@@ -88,8 +88,8 @@ def check(call: Call) -> dict[str, Any]:
     earlier, offer = _compared(call), call.offer()
     try:
         draft = drafts.Draft(state, call.subject, offer, call.normalizes, is_new=True)
-        conflict = registering.conflict_of(state, draft, draft.inheriting(), earlier)
-        messages = [] if conflict is None else registering.messages_of(draft, conflict)
+        objection = registering.objection_to(state, draft, draft.inheriting(), earlier)
+        messages = [] if objection is None else objection.messages
     except ApiError as error:
         if not is_verbose:
             raise

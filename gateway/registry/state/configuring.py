@@ -27,8 +27,11 @@ _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
 def level_named(text: str) -> str:
     name = text.strip().upper()
     if name not in Level.__members__:
-        names = ", ".join(Level.__members__)
-        raise ApiError(errors.INVALID_LEVEL, f"Invalid compatibility level {text!r}. Valid values are {names}")
+        raise ApiError(
+            errors.INVALID_LEVEL,
+            "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, "
+            "forward_transitive, and full_transitive",
+        )
     return name
 
 

@@ -48,8 +48,7 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
                 raise ApiError(
                     errors.REFERENCE_EXISTS,
                     "One or more references exist to the schema "
-                    f"{{magic=1,keytype=SCHEMA,subject={version.subject},version={version.version}}}: "
-                    f"delete version {other.version} of '{other.subject}' first",
+                    f"{{magic=1,keytype=SCHEMA,subject={version.subject},version={version.version}}}.",
                 )
 
 

@@ -17,7 +17,7 @@ from gateway.registry.state.contracts import (
     property_of,
     without_version,
 )
-from gateway.registry.state.errors import invalid_schema, no_schema
+from gateway.registry.state.errors import INVALID_SCHEMA, invalid_schema, no_schema
 from gateway.registry.state.finding import missing, namesakes, numbered
 from gateway.registry.state.parser import check_references, digest, no_reference
 from gateway.registry.state.records import Reference, Version
@@ -51,7 +51,7 @@ class Draft:
     def __init__(self, state: State, subject: str, offer: Offer, normalizes: bool, is_new: bool) -> None:
         """A new schema gets the stricter checks, and cannot refer to deleted versions. Raises ApiError."""
         if offer.is_empty:
-            raise invalid_schema("Empty schema: the request needs the field `schema`.")
+            raise ApiError(INVALID_SCHEMA, "Empty schema")
         self._state = state
         self.config = state.config_in(subject)
         is_new = is_new and self.config.validate_new_schemas is not False

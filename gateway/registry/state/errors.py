@@ -1,4 +1,4 @@
-"""The errors of the registry. Clients compare Confluent's codes, and some compare the first words of a message."""
+"""The errors of the registry. Clients compare Confluent's codes, and some compare its messages."""
 
 from __future__ import annotations
 

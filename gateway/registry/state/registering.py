@@ -6,7 +6,8 @@ Equal content has one id in its context, under any number of subjects. A new id 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
+from itertools import chain, islice
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -27,12 +28,20 @@ from gateway.registry.state.records import (
     context_key,
     schema_key,
 )
+from gateway.registry.state.reserving import breaches
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, check_subject, context_of
 from schemas.levels import Conflict, Level, check
 
 SENTENCES_MAX: Final = 5
 """A refusal begins with so many reasons in plain words. Its details have all."""
+
+
+class Objection(NamedTuple):
+    reasons: str
+    """In plain words."""
+    messages: list[str]
+    """In the form of Confluent's registry."""
 
 
 def registered(state: State, subject: str, offer: Offer, normalizes: bool) -> Version | None:
@@ -63,20 +72,33 @@ def register(state: State, subject: str, offer: Offer, normalizes: bool) -> Outc
     imports = _check_mode(state, subject, offer)
     draft = Draft(state, subject, _completed(offer, state.latest(subject)), normalizes, is_new=not imports)
     new = _numbered(state, draft.version if imports else draft.inheriting(), offer, imports)
-    if not imports and (conflict := conflict_of(state, draft, new, state.newest_first(subject))) is not None:
+    if not imports and (objection := objection_to(state, draft, new, state.newest_first(subject))) is not None:
         raise ApiError(
             errors.INCOMPATIBLE,
             f'Schema being registered is incompatible with an earlier schema for subject "{subject}" '
-            f"(version {conflict.version}: {' '.join(conflict.sentences()[:SENTENCES_MAX])}), "
-            f"details: [{', '.join(messages_of(draft, conflict))}]",
+            f"({objection.reasons}), details: [{', '.join(objection.messages)}]",
         )
     new = replace(new, id=_id_for(state, draft, new, _id_of(offer)))
     # The new record comes first, so that readers know the id at every moment.
     return Outcome(new, [*_opening(state, context_of(subject)), change(schema_key(new), new), *_superseded(state, new)])
 
 
-def conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
-    """`earlier` has the newest version first. Only those of the same compatibility group count."""
+def objection_to(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Objection | None:
+    """`earlier` has the newest version first. Raises ApiError."""
+    config, earlier = draft.config, iter(earlier)
+    newest = list(islice(earlier, 1))
+    messages = breaches(draft.schema, new, next(iter(newest), None)) if config.validate_fields else []
+    reasons = messages[:SENTENCES_MAX]
+    if (conflict := _conflict_of(state, draft, new, chain(newest, earlier))) is not None:
+        reasons.append(f"version {conflict.version}: {' '.join(conflict.sentences()[:SENTENCES_MAX])}")
+        messages += conflict.messages()
+    validates = "true" if config.validate_fields else "false"
+    settings = f"{{validateFields: '{validates}', compatibility: '{config.compatibility_level}'}}"
+    return Objection(" ".join(reasons), [*messages, settings]) if messages else None
+
+
+def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
+    """Only the versions of the same compatibility group count."""
     group = draft.config.compatibility_group
     if group:
         earlier = (each for each in earlier if property_of(each.metadata, group) == property_of(new.metadata, group))
@@ -86,10 +108,6 @@ def conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Vers
         ((each.version, state.parser.schema(each)) for each in earlier),
         lenient=(draft.config.compatibility_policy or "").upper() == "LENIENT",
     )
-
-
-def messages_of(draft: Draft, conflict: Conflict) -> list[str]:
-    return [*conflict.messages(), f"{{validateFields: 'false', compatibility: '{draft.config.compatibility_level}'}}"]
 
 
 def _check_offer(subject: str, offer: Offer) -> None:

@@ -19,10 +19,9 @@ from gateway.rest.formats import (
     NULL,
     PLAIN_JSON,
     SCHEMA_TYPES,
-    V2,
     compact,
     content_type_of,
-    formats_in,
+    format_of,
     from_base64,
 )
 from gateway.rest.subjects import Choice
@@ -41,7 +40,7 @@ class _Record(msgspec.Struct, forbid_unknown_fields=True, gc=False):
 
 
 class _Body(msgspec.Struct):
-    records: list[msgspec.Raw]
+    records: msgspec.Raw
     key_schema: str | None = None
     key_schema_id: int | None = None
     value_schema: str | None = None
@@ -61,12 +60,13 @@ class _Part(NamedTuple):
     name: str
     convert: Callable[[msgspec.Raw], bytes]
     schema_id: int | None = None
+    advice: str = ""
 
     def bytes_of(self, data: msgspec.Raw, index: int) -> bytes | None:
         try:
             return None if data == NULL else self.convert(data)
         except Misfit as error:
-            raise ApiError(errors.CONVERSION_FAILED, f"records[{index}].{self.name}: {error}") from None
+            raise ApiError(errors.BAD_REQUEST, f"records[{index}].{self.name}: {error}{self.advice}") from None
 
 
 _decoder: Final = msgspec.json.Decoder(_Record, strict=False)
@@ -97,9 +97,8 @@ def _produce(call: Call) -> Response:
 
 
 def _format(call: Call) -> str:
-    content_type = call.request.header("content-type")
-    format = BINARY if content_type.lower().startswith(V2) else next(iter(formats_in(content_type)), None)
-    if format not in FORMATS:
+    format = format_of(call.request.header("content-type"))
+    if format is None:
         known = content_type_of(f"{{{','.join(FORMATS)}}}")
         raise ApiError(errors.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must name the format of the records: {known}")
     return format
@@ -113,23 +112,28 @@ def _partition(call: Call) -> int | None:
 
 
 def _records(body: _Body) -> list[_Record]:
-    if not body.records:
+    """As in Confluent's proxy, a wrong type is a bad request, and a missing or unknown field is unprocessable."""
+    try:
+        given = msgspec.json.decode(body.records, type=list[msgspec.Raw] | None)
+    except msgspec.DecodeError:
+        raise ApiError(errors.BAD_REQUEST, "records must be an array") from None
+    if not given:
         raise ApiError(errors.UNPROCESSABLE, "records must not be empty")
-    if len(body.records) > RECORDS_MAX:
-        raise ApiError(errors.TOO_LARGE, f"A request can have {RECORDS_MAX} records, and this has {len(body.records)}")
+    if len(given) > RECORDS_MAX:
+        raise ApiError(errors.TOO_LARGE, f"A request can have {RECORDS_MAX} records, and this has {len(given)}")
     records: list[_Record] = []
     try:
-        for each in body.records:
+        for each in given:
             records.append(_decoder.decode(each))
     except (msgspec.DecodeError, UnicodeError) as error:
         problem = f"records[{len(records)}] must be an object with key, value and partition: {error}"
-        raise ApiError(errors.UNPROCESSABLE, problem) from None
+        raise ApiError(errors.UNPROCESSABLE if "unknown field" in str(error) else errors.BAD_REQUEST, problem) from None
     return records
 
 
 def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str | None) -> _Part:
     if format == BINARY:
-        return _Part(name, from_base64)
+        return _Part(name, from_base64, advice=f" (for JSON, send Content-Type: {content_type_of(PLAIN_JSON)})")
     if format == PLAIN_JSON:
         return _Part(name, compact)
     if schema_id is None and schema is None:

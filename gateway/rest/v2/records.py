@@ -8,11 +8,10 @@ from typing import Final
 
 import msgspec
 
-from client.errors import ClientError
 from client.schemas.errors import Misfit
 from gateway.http.api import ApiError, Request, Response
 from gateway.rest.callers import Caller
-from gateway.rest.errors import FORMAT_MISMATCH
+from gateway.rest.errors import FORMAT_MISMATCH, UnreadableRecord
 from gateway.rest.formats import BINARY, PLAIN_JSON, compact, content_type_of, formats_in
 from gateway.rest.instances import JOINING_S, Instance
 from protocol.ids import TopicPartition
@@ -81,7 +80,7 @@ def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Rec
             value = None if record.value is None else read(record.value)
             return msgspec.json.encode(_Told(partition.topic, key, value, partition.partition, record.offset))
         except (Misfit, UnicodeError) as error:
-            raise ClientError(
+            raise UnreadableRecord(
                 f"The record at offset {record.offset} of {partition} is not in the consumer's format: {error}; "
                 f"seek to offset {record.offset + 1} to go on"
             ) from None

@@ -8,6 +8,7 @@ from typing import Any
 
 from gateway.http.api import Api, Request, Routes
 from gateway.registry.calls.call import Call, take_context
+from gateway.registry.calls.media import check_media, content_type
 from gateway.registry.calls.table import TABLE, Row, Way
 from gateway.registry.state.records import Change, Config
 from gateway.registry.state.state import State
@@ -21,6 +22,7 @@ class InMemory:
         self.state = State(Config(compatibility_level="BACKWARD"))
         self.records: list[Change] = []
         self._routes = Routes((row.method, row.pattern, partial(self._answer, row)) for row in TABLE)
+        self.api = Api(self._route, content_type)
         self.append(*(records or ()))
 
     def append(self, *records: Change) -> list[str | None]:
@@ -41,7 +43,7 @@ class InMemory:
 
     def ask(self, method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> Any:
         """Returns the JSON of the answer, or of the error."""
-        text = ask(Api(self._route), path, method, headers, b"" if body is None else json.dumps(body).encode()).text
+        text = ask(self.api, path, method, headers, b"" if body is None else json.dumps(body).encode()).text
         return json.loads(text) if text else None
 
     def get(self, path: str) -> Any:
@@ -65,6 +67,7 @@ class InMemory:
         assert self.code("DELETE", f"{path}?permanent=true") is None
 
     async def _route(self, request: Request) -> Any:
+        check_media(request)
         take_context(request)
         return await self._routes(request)
 

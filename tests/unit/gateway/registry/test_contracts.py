@@ -79,3 +79,29 @@ def test_a_request_with_a_version_gets_it_as_a_property(registry: InMemory) -> N
 def test_rules_that_no_client_could_run_are_refused(registry: InMemory, rule_set: object) -> None:
     assert registry.code("POST", "/subjects/a/versions", {**ONE, "ruleSet": rule_set}) == 42210
     assert registry.code("PUT", "/config", {"overrideRuleSet": rule_set}) == 42210
+
+
+@pytest.mark.parametrize(
+    "schema",
+    [
+        TWO,
+        {"schemaType": "JSON", "schema": '{"properties": {"a": {"properties": {"c": {}}}, "b": {}}}'},
+        {"schemaType": "PROTOBUF", "schema": "message M { optional int32 b = 1; message N { optional int32 c = 1; } }"},
+    ],
+)
+def test_validate_fields_keeps_reserved_names_free(registry: InMemory, schema: dict[str, str]) -> None:
+    def reserving(names: str) -> dict[str, Any]:
+        return schema | properties(**{"confluent:reserved": names})
+
+    assert registry.register("unchecked", reserving("b")) == 1
+    registry.ask("PUT", "/config/a", {"validateFields": True, "compatibility": "NONE"})
+    refusal = registry.ask("POST", "/subjects/a/versions", reserving("c, b"))
+    assert (refusal["error_code"], "has the field 'b'" in refusal["message"]) == (409, True)
+    assert registry.register("a", reserving("c, d")) == 2
+    assert registry.ask("POST", "/compatibility/subjects/a/versions?verbose=true", reserving("d"))["messages"] == [
+        "The new schema no longer has 'c' in confluent:reserved.",
+        "{validateFields: 'true', compatibility: 'NONE'}",
+    ]
+    assert registry.register("a", reserving("c,d,e")) == 3
+    hidden = {"schemaType": "JSON", "schema": '{"properties": {"$$a": {}}}'}
+    assert (registry.code("POST", "/subjects/a/versions", hidden), registry.register("other", hidden)) == (42201, 4)

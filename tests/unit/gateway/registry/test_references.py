@@ -38,6 +38,9 @@ def test_a_version_stays_while_a_schema_refers_to_it(registry: InMemory) -> None
     registry.register("part", PART)
     registry.register("whole", using("Part", "part"))
     assert registry.code("DELETE", "/subjects/part") == registry.code("DELETE", "/subjects/part/versions/1") == 42206
+    assert registry.ask("DELETE", "/subjects/part")["message"] == (
+        "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=part,version=1}."
+    )
     registry.ask("DELETE", "/subjects/whole")
     assert registry.ask("DELETE", "/subjects/part") == [1]
     assert registry.code("POST", "/subjects/other/versions", using("Part", "part")) == 42201

@@ -1,0 +1,36 @@
+"""The media types that the registry takes and gives."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final
+
+from gateway.http.api import ApiError, Request
+from gateway.http.media import accepted, media_type, not_acceptable
+
+GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
+_UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
+"""Confluent's registry refuses the last two, but `curl -d` and `fetch` send them unless their user names a type."""
+_TAKEN: Final = frozenset((*GIVEN, "application/octet-stream", *_UNNAMED))
+
+
+def content_type(request: Request) -> str:
+    return _given(request.header("accept")) or GIVEN[0]
+
+
+def check_media(request: Request) -> None:
+    """Raises ApiError."""
+    if request.method in ("POST", "PUT") and media_type(request.header("content-type")) not in _TAKEN:
+        raise ApiError(415, "HTTP 415 Unsupported Media Type")
+    if _given(request.header("accept")) is None:
+        raise not_acceptable()
+
+
+@lru_cache(16)
+def _given(accept: str) -> str | None:
+    for wanted in accepted(accept):
+        if wanted in GIVEN:
+            return wanted
+        if wanted == "application/*" or wanted.startswith("*/"):
+            return GIVEN[0]
+    return None
