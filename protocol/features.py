@@ -204,7 +204,7 @@ FEATURES: Mapping[str, Feature] = {
             {1: MetadataVersion.IBP_4_1_IV0},
             {1: MetadataVersion.IBP_4_0_IV1},
         ),
-        Feature(SHARE_VERSION, 2, 0, {1: MetadataVersion.IBP_4_2_IV0, 2: MetadataVersion.IBP_4_4_IV0}),
+        Feature(SHARE_VERSION, 2, 2, {1: MetadataVersion.IBP_4_2_IV0, 2: MetadataVersion.IBP_4_4_IV0}),
         Feature(STREAMS_VERSION, 1, 1, {1: MetadataVersion.IBP_4_2_IV1}),
     )
 }

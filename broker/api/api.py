@@ -313,6 +313,8 @@ TABLE: Final = (
     Api(73, "assign_replicas_to_dirs", at_controllers(_ACT), on_controller=CONTROL),
     Api(74, "list_config_resources", at_brokers(needs(of_cluster(Operation.DESCRIBE_CONFIGS)))),
     Api(75, "describe_topic_partitions", at_brokers(needs(each=_DESCRIBE_TOPIC))),
+    Api(76, "share_group_heartbeat", at_brokers(needs(each=[_READ_GROUP, *_DESCRIBE_TOPIC]))),
+    Api(77, "share_group_describe", at_brokers(needs(each=[_DESCRIBE_GROUP, *_DESCRIBE_TOPIC]))),
     Api(78, "share_fetch", at_brokers(needs(each=[_READ_GROUP, *_READ_TOPIC])), cancel_when_gone=True),
     Api(79, "share_acknowledge", at_brokers(needs(each=[_READ_GROUP, *_READ_TOPIC]))),
     Api(80, "add_raft_voter", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=RAFT),
@@ -331,6 +333,9 @@ TABLE: Final = (
         ),
     ),
     Api(89, "streams_group_describe", at_brokers(needs(each=[_DESCRIBE_GROUP, *_DESCRIBE_TOPIC]))),
+    Api(90, "describe_share_group_offsets", at_brokers(needs(each=[_DESCRIBE_GROUP, *_DESCRIBE_TOPIC]))),
+    Api(91, "alter_share_group_offsets", at_brokers(needs(each=[_READ_GROUP, *_READ_TOPIC]))),
+    Api(92, "delete_share_group_offsets", at_brokers(needs(each=[_group(Operation.DELETE), *_READ_TOPIC]))),
     Api(93, "streams_group_topology_description_update", at_brokers(needs(each=[_READ_GROUP]))),
     Api(94, "unregister_controller", at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )

@@ -76,11 +76,11 @@ def for_markers(
     return BrokerLinks(f"broker-{config.node_id}-txn-marker-sender", config, clock, random, on_attempt, security)
 
 
-def to_share_coordinators(
+def for_share_groups(
     config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
 ) -> BrokerLinks:
-    """Links to the brokers that keep the state of share partitions."""
-    client_id = f"broker-{config.node_id}-share-persister"
+    """Links to share coordinators, and to the leaders whose end offsets give the lag of a share group."""
+    client_id = f"broker-{config.node_id}-share-groups"
     return BrokerLinks(client_id, config, clock, random, on_attempt, security, SHARE_REQUESTS_IN_FLIGHT)
 
 

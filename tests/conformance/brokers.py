@@ -35,6 +35,9 @@ PROPERTIES = {
     "group.max.size": "3",
     "group.consumer.max.size": "3",
     "group.consumer.assignment.interval.ms": "0",
+    "group.share.assignment.interval.ms": "0",
+    "group.share.max.size": "3",
+    "share.coordinator.state.topic.num.partitions": "3",
     "offset.metadata.max.bytes": "64",
     "log.retention.ms": "-1",
     "log.cleaner.backoff.ms": "100",
@@ -46,8 +49,6 @@ PROPERTIES = {
     "log.initial.task.delay.ms": "30000",
     "plugin.setting": "abc",
 }
-LEVELS = ("share",)
-"""Features at level 0, as a cluster of ours has them until they are served."""
 
 ABSENT = "(absent)"
 COORDINATOR_LOAD_IN_PROGRESS = 14
@@ -142,6 +143,8 @@ def warm_up(port: int, client: Client | None = None) -> Ports:
     client.await_topic("__consumer_offsets", 3)
     client.quietly("FindCoordinator", key_type=1, coordinator_keys=["any"])
     client.await_topic("__transaction_state", 3)
+    client.quietly("FindCoordinator", key_type=2, coordinator_keys=[f"any:{'A' * 22}:0"])
+    client.await_topic("__share_group_state", 3)
     for number in range(20):
         producer(client, f"warm-up-{number}")
     while (  # the id last, so that both brokers have given one when this is over
@@ -162,9 +165,8 @@ def running_pair(directory: Path, *, is_writing_inventory: bool = False) -> Iter
     # Without somebody to take them, Apache Kafka does not ask clients for metrics.
     properties = {**PROPERTIES, "metric.reporters": "TelemetryReceiver"}
     kafka = ApacheKafka(directory / "kafka", properties=properties, heap="256m")
-    levels = [flag for feature in LEVELS for flag in ("--feature", f"{feature}.version=0")]
     try:
-        kafka.format("--standalone", *levels)
+        kafka.format("--standalone")
         kafka.start()
         with running_node(directory / "ours", PROPERTIES) as node:
             yield Pair(warm_up(kafka.port), warm_up(node.port), kafka.log_file, is_writing_inventory)

@@ -1,5 +1,5 @@
-"""Groups of the newer protocols whose directory moves to Barnabas, and back: no offset is lost, consumer groups go on,
-and classic members may join. Before it moves, the levels of what is not served have to be lowered."""
+"""Groups of the newer protocols whose directory moves to Barnabas, and back: no offset is lost, members go on, and
+classic members may join. The directory has Apache Kafka's default features."""
 
 from __future__ import annotations
 
@@ -9,14 +9,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.conformance.client import Client
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_tools import run_java
 from tests.support.librdkafka import DEADLINE_S, create_topic, group_consumer, produce
-from tests.support.node import BarnabasNode, NodeFailed
+from tests.support.node import BarnabasNode
 
 TOPIC = "letters"
 SESSIONS = {
@@ -24,6 +23,9 @@ SESSIONS = {
     "group.consumer.session.timeout.ms": "6000",
     "group.streams.min.session.timeout.ms": "6000",
     "group.streams.session.timeout.ms": "6000",
+    "share.coordinator.state.topic.num.partitions": "3",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
 }
 EMPTY, LEFT, UNUSED, STREAMS, SHARE, DELETED = "empty", "left", "unused", "streams", "share", "deleted"
 UNKNOWN_MEMBER_ID = 25
@@ -67,6 +69,16 @@ class Members:
         values = {"groups": [{"group_id": group, "topics": topics}]}
         found = self._settled("OffsetFetch", values, lambda answer: answer["groups"][0])
         return int(found["topics"][0]["partitions"][0]["committed_offset"])
+
+    def set_start_offset(self, offset: int) -> None:
+        topics = [{"topic_name": TOPIC, "partitions": [{"partition_index": 0, "start_offset": offset}]}]
+        values = {"group_id": SHARE, "topics": topics}
+        self._settled("AlterShareGroupOffsets", values, lambda answer: answer["responses"][0]["partitions"][0])
+
+    def start_offset_and_lag(self) -> tuple[int, int]:
+        values = {"groups": [{"group_id": SHARE, "topics": None}]}
+        (topic,) = self._settled("DescribeShareGroupOffsets", values, lambda answer: answer["groups"][0])["topics"]
+        return topic["partitions"][0]["start_offset"], topic["partitions"][0]["lag"]
 
     def commit(self, group: str, epoch: int, offset: int) -> int:
         """The error code. Epoch -1 is that of nobody in particular."""
@@ -118,14 +130,16 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
             assert members.commit(group, epochs[group], 3) == 0
         for group in (EMPTY, SHARE, DELETED):
             members.heartbeat(group, -1)
-        run_java(
-            "org.apache.kafka.tools.FeatureCommand",
-            ["--bootstrap-server", kafka.bootstrap, "downgrade", *SERVED_LEVELS],
-        )
+        members.set_start_offset(2)
         kafka.stop()
 
         node.start()
         members = Members(node.port)
+        assert members.heartbeat(STREAMS, -1) == -1, "it is still a member"
+        assert members.start_offset_and_lag() == (2, 8)
+        assert members.heartbeat(SHARE, 0) > epochs[SHARE]
+        members.heartbeat(SHARE, -1)
+        members.set_start_offset(7)
         described = run_java(GROUPS_TOOL, ["--bootstrap-server", node.bootstrap, "--describe", "--all-groups"])
         found = re.findall(rf"^(\w+) +{TOPIC} +0 +3 +10 +7 ", described, re.MULTILINE)
         assert sorted(found) == sorted((EMPTY, LEFT, UNUSED, DELETED))
@@ -150,10 +164,7 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         members = Members(kafka.port)
         assert [members.offset(group) for group in (EMPTY, LEFT, UNUSED, STREAMS)] == [5, 4, 6, 3]
         assert listed(kafka.bootstrap) == types
-        run_java(
-            "org.apache.kafka.tools.FeatureCommand",
-            ["--bootstrap-server", kafka.bootstrap, "upgrade", "--release-version", "4.4"],
-        )
+        assert members.start_offset_and_lag() == (7, 3)
         for group in (EMPTY, UNUSED, STREAMS, SHARE, DELETED):
             assert members.heartbeat(group, 0) > 0
         assert listed(kafka.bootstrap) == {
@@ -165,17 +176,3 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
     finally:
         node.kill()
         kafka.kill()
-
-
-def test_a_directory_above_the_served_levels_is_refused_with_the_cure(tmp_path: Path) -> None:
-    kafka = ApacheKafka(tmp_path / "kafka")
-    kafka.format()
-    try:
-        kafka.start()
-        kafka.stop()
-    finally:
-        kafka.kill()
-    node = BarnabasNode(tmp_path / "ours")
-    node.data = kafka.data
-    with pytest.raises(NodeFailed, match=r"kafka-features.*downgrade.*share\.version=0"):
-        node.start()

@@ -12,7 +12,7 @@ from tests.conformance.client import Client, Closed
 from tests.conformance.records import batch
 from tests.conformance.secured.doors import CLEAR, DOORS, House
 from tests.conformance.secured.rights import acls_of
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node
 
@@ -71,7 +71,7 @@ def test_users_and_rights_go_there_and_back(tmp_path: Path) -> None:
     house = House(tmp_path / "certificates")
     kafka = ApacheKafka(tmp_path / "kafka", properties=house.properties, heap="256m")
     kafka.port = house.ports[DOORS[0]]
-    kafka.format("--standalone", *SERVED_LEVELS)
+    kafka.format("--standalone")
 
     @contextmanager
     def apache_kafka() -> Iterator[None]:

@@ -19,8 +19,6 @@ from tests.support.wire import ask
 
 START_DEADLINE_S = 120.0
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
-SERVED_LEVELS = ["--feature", "share.version=0"]
-"""Flags for `format`: the levels that this node serves. Kafka finalises more unless told."""
 MEASURED = (
     "-server",
     "-XX:+UseG1GC",

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from protocol.ids import uuid_to_string
-from tests.conformance.brokers import LEVELS, warm_up
+from tests.conformance.brokers import warm_up
 from tests.conformance.client import Client
 from tests.conformance.records import batch
 from tests.conformance.transactions import producer
@@ -256,8 +256,7 @@ def cluster_targets(directory: Path) -> Iterator[tuple[Target, Target]]:
     """Three nodes of Apache Kafka, and three of ours."""
     kafka = KafkaCluster(directory / "kafka", CLUSTER_PROPERTIES)
     ours = Cluster(directory / "ours", [COMBINED] * NODES, CLUSTER_PROPERTIES)
-    levels = [flag for feature in LEVELS for flag in ("--feature", f"{feature}.version=0")]
-    with running_kafka_cluster(kafka, *levels), running_cluster(ours):
+    with running_kafka_cluster(kafka), running_cluster(ours):
         theirs = {node.node_id: (node, node.port, node.controller_port, node.directory) for node in kafka.nodes}
         mine = {node.id: (node, node.port, node.controller_port, node.directory) for node in ours.nodes.values()}
         yield _cluster_target(theirs, directory / "kafka-files"), _cluster_target(mine, directory / "our-files")
@@ -291,8 +290,7 @@ def _await_brokers(ports: Sequence[int]) -> None:
 def targets(directory: Path) -> Iterator[tuple[Target, Target]]:
     """Apache Kafka and a node of ours, with files that tools read beside each."""
     kafka = ApacheKafka(directory / "kafka", properties=PROPERTIES, heap="256m")
-    levels = [flag for feature in LEVELS for flag in ("--feature", f"{feature}.version=0")]
-    kafka.format("--standalone", *levels)
+    kafka.format("--standalone")
     try:
         kafka.start()
         with running_node(directory / "ours", PROPERTIES) as node:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.client import Client
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.errors import ApiError, ErrorCode
 from protocol.java_address import java_address
+
+if TYPE_CHECKING:
+    from broker.coordinator.groups.share.requests import ShareRequests
 
 T = TypeVar("T")
 
@@ -16,6 +20,14 @@ T = TypeVar("T")
 def client_of(context: RequestContext) -> Client:
     """Returns who asks. DescribeGroups shows the address as Java prints it, and the log keeps it so."""
     return Client(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
+
+
+def share_requests(context: RequestContext) -> ShareRequests:
+    """Raises ApiError if the cluster has share groups switched off."""
+    if not context.node.groups.settings.serves_share_protocol():
+        message = "Share groups are off, because share.version is 0. `barnabas cluster upgrade` raises it."
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
+    return context.node.groups.share
 
 
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:

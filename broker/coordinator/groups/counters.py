@@ -12,6 +12,7 @@ class GroupCounters:
         "expired_offsets",
         "offset_commits",
         "offset_deletions",
+        "share_rebalances",
         "streams_rebalances",
     )
 
@@ -20,6 +21,7 @@ class GroupCounters:
         """Of classic groups."""
         self.consumer_rebalances = 0
         """Epochs that heartbeats of consumer groups have begun."""
+        self.share_rebalances = 0
         self.streams_rebalances = 0
         self.offset_commits = 0
         self.offset_deletions = 0

@@ -24,7 +24,6 @@ from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetStore
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.groups.unserved.unserved_groups import UnservedGroups
 from broker.coordinator.runtime.shard import Outcome, ShardTimers
 from protocol.coordinator.group import (
     LegacyOffsetCommitKey,
@@ -67,6 +66,7 @@ class GroupShard:
         topics: Topics,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
+        from broker.coordinator.groups.share.share_groups import ShareGroups
         from broker.coordinator.groups.streams.streams_groups import StreamsGroups
 
         self.topic_partition = topic_partition
@@ -78,9 +78,8 @@ class GroupShard:
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
         self.consumer = ConsumerGroups(self.groups, self.classic.unsettled, topics, settings, timers, new_id, counters)
         self.streams = StreamsGroups(self.groups, topics, settings, timers, counters)
-        self.groups.set_kinds(
-            self.classic, self.consumer, self.streams, UnservedGroups(topic_partition, settings, timers)
-        )
+        self.share = ShareGroups(self.groups, topics, settings, timers, counters)
+        self.groups.set_kinds(self.classic, self.consumer, self.streams, self.share)
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
@@ -169,6 +168,7 @@ class GroupShard:
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""
         self._deleted_topics.remove(topics, self._end_offset)
+        self.share.drop_deleted_topics()
 
     def on_unloaded(self) -> None:
         self.classic.on_unloaded()

@@ -66,7 +66,9 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The timings of a consumer group, by its id."""
     serves_consumer_protocol: Callable[[], bool] = lambda: True
     """Whether the cluster, and this node, are to have the new protocol of consumer groups."""
-    share_session_timeout_ms: int = 45_000
+    share_timings: Callable[[str], Timings] = default_timings
+    serves_share_protocol: Callable[[], bool] = lambda: True
+    share_group_size_max: int = 200
     streams: Callable[[str], StreamsSettings] = default_streams
     """The settings of a streams group, by its id."""
     serves_streams_protocol: Callable[[], bool] = lambda: True
@@ -95,6 +97,8 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
         group_version: Callable[[], int] = lambda: 1,
         streams: Callable[[str], StreamsSettings] = default_streams,
         streams_version: Callable[[], int] = lambda: 1,
+        share_timings: Callable[[str], Timings] = default_timings,
+        share_version: Callable[[], int] = lambda: 1,
     ) -> GroupSettings:
         policy = config.group_consumer_migration_policy.lower()
         return cls(
@@ -112,7 +116,9 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
             consumer_group_size_max=config.group_consumer_max_size,
             pattern_refresh_interval_ms=config.group_consumer_regex_refresh_interval_ms,
             consumer_assignors=served_assignors(config.group_consumer_assignors),
-            share_session_timeout_ms=config.group_share_session_timeout_ms,
+            share_timings=share_timings,
+            serves_share_protocol=lambda: share_version() > 0,
+            share_group_size_max=config.group_share_max_size,
             streams=streams,
             serves_streams_protocol=lambda: (
                 "streams" in config.group_coordinator_rebalance_protocols and streams_version() > 0

@@ -22,6 +22,9 @@ class GroupTimings:
     def of_consumer_group(self, group_id: str) -> Timings:
         return self._of(group_id, _timings)
 
+    def of_share_group(self, group_id: str) -> Timings:
+        return self._of(group_id, _share)
+
     def of_streams_group(self, group_id: str) -> StreamsSettings:
         return self._of(group_id, _streams)
 
@@ -42,6 +45,14 @@ def _timings(layers: ConfigLayers, overrides: Mapping[str, str]) -> Timings:
         layers.group_number("consumer.session.timeout.ms", overrides),
         layers.group_number("consumer.heartbeat.interval.ms", overrides),
         layers.group_number("consumer.assignment.interval.ms", overrides),
+    )
+
+
+def _share(layers: ConfigLayers, overrides: Mapping[str, str]) -> Timings:
+    return Timings(
+        layers.group_number("share.session.timeout.ms", overrides),
+        layers.group_number("share.heartbeat.interval.ms", overrides),
+        layers.group_number("share.assignment.interval.ms", overrides),
     )
 
 

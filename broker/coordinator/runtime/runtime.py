@@ -82,6 +82,11 @@ class CoordinatorRuntime(Generic[S]):
         context = self._contexts.get(partition)
         return None if context is None else context.leader_epoch
 
+    def active_shard(self, partition: int) -> S | None:
+        """Returns the shard of a partition if it is loaded. It is to be read only."""
+        context = self._contexts.get(partition)
+        return None if context is None else context.shard
+
     def active_shards(self) -> list[S]:
         """Returns the shards that are loaded. They are to be read only, as the metrics do."""
         return [context.shard for context in self._contexts.values() if context.shard is not None]

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from config.authorizer import STANDARD
-from tests.conformance.brokers import LEVELS, PROPERTIES, Ports, warm_up
+from tests.conformance.brokers import PROPERTIES, Ports, warm_up
 from tests.conformance.client import Client
 from tests.conformance.rights.guests import Pair, grant
 from tests.conformance.rights.visits import VISITS, acl, of_administrator
@@ -24,9 +24,8 @@ def authorized(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     kafka_libs()
     directory = tmp_path_factory.mktemp("rights")
     kafka = ApacheKafka(directory / "kafka", properties=AUTHORIZED, heap="256m")
-    levels = [flag for feature in LEVELS for flag in ("--feature", f"{feature}.version=0")]
     try:
-        kafka.format("--standalone", *levels)
+        kafka.format("--standalone")
         kafka.start()
         with running_node(directory / "ours", AUTHORIZED) as node:
             yield Pair(_with_rights(kafka.port), _with_rights(node.port))

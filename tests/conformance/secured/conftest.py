@@ -9,7 +9,7 @@ import pytest
 from tests.conformance.brokers import PROPERTIES, warm_up
 from tests.conformance.secured.doors import DOORS, House
 from tests.conformance.secured.visits import Houses
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node
 
@@ -26,7 +26,7 @@ def houses(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Houses]:
     kafka = ApacheKafka(directory / "kafka", properties={**PROPERTIES, **theirs.properties}, heap="256m")
     kafka.port = theirs.ports[DOORS[0]]
     try:
-        kafka.format("--standalone", *SERVED_LEVELS)
+        kafka.format("--standalone")
         kafka.start()
         with running_node(directory / "ours", {**PROPERTIES, **ours.properties}):
             for house in (theirs, ours):

@@ -9,7 +9,7 @@ import pytest
 
 from tests.oracle.directories import history, zookeeper_era
 from tests.oracle.directories.cases import Case
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.archives import unpack
 from tests.support.files_check import assert_sound
 from tests.support.kafka_peer import VERSION
@@ -29,7 +29,7 @@ def written() -> dict[str, ApacheKafka]:
 def write(directory: Path, version: str) -> ApacheKafka:
     kafka = ApacheKafka(directory, version=version, properties={**history.CLEANER, "metrics.port": "-1"})
     kafka.fix_voters()
-    kafka.format(*(SERVED_LEVELS if version == VERSION else ("--ignore-formatted",)))
+    kafka.format(*(() if version == VERSION else ("--ignore-formatted",)))
     try:
         kafka.start().await_broker()
         for topic, partitions in OLD.items():

@@ -15,7 +15,7 @@ from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.delete_topics import DeleteTopicsRequest
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import Message
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.config_requests import alteration, altering, replacing
 from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
@@ -155,7 +155,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str]]
     kafka = ApacheKafka(directory / "kafka", properties=PROPERTIES)
     ours = BarnabasNode(directory / "ours", PROPERTIES)
     try:
-        kafka.format("--standalone", *SERVED_LEVELS)
+        kafka.format("--standalone")
         kafka.start()
         ours.start()
         yield kafka.bootstrap, ours.bootstrap

@@ -35,7 +35,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 from cryptography.hazmat.primitives.asymmetric import ec, rsa, x25519
 from jwt.algorithms import ECAlgorithm, RSAAlgorithm
 
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.certificates import Authority
 from tests.support.kafka_commands import command
 from tests.support.kafka_peer import QUICK, java_command
@@ -317,7 +317,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory, issuer: Issuer) -> Seen:
         "sasl.oauthbearer.expected.issuer": ISSUER,
         ALLOWED: issuer.allowed,
     }
-    kafka.format("--standalone", *SERVED_LEVELS)
+    kafka.format("--standalone")
     with standing(kafka):
         kafka.await_broker()
         add_users(kafka.bootstrap)

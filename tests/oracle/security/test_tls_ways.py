@@ -23,7 +23,7 @@ from aiokafka.errors import KafkaError as AioError
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from tests.support.apache_kafka import SERVED_LEVELS, ApacheKafka
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.certificates import Authority, pem_file
 from tests.support.kafka_commands import command
 from tests.support.kafka_peer import java_command
@@ -237,7 +237,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
         "ssl.client.auth": "required",
         **properties_of(directory, "node.p12", "authority.p12"),
     }
-    kafka.format("--standalone", *SERVED_LEVELS)
+    kafka.format("--standalone")
     house, found = House(port, directory), []
     brokers: tuple[ApacheKafka | BarnabasNode, ...] = (
         kafka,

@@ -18,7 +18,6 @@ from broker.coordinator.groups.consumer.sessions import Sessions
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.assignments import partitions_of
-from broker.coordinator.groups.modern.modern_group import NO_ASSIGNMENT_EPOCH
 from broker.coordinator.groups.modern.topics import Topics
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import Outcome, ShardTimers
@@ -28,14 +27,11 @@ from protocol.coordinator.group import (
     ConsumerGroupMemberMetadataKey,
     ConsumerGroupMemberMetadataValue,
     ConsumerGroupMetadataKey,
-    ConsumerGroupMetadataValue,
     ConsumerGroupPartitionMetadataKey,
     ConsumerGroupRegularExpressionKey,
     ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberKey,
-    ConsumerGroupTargetAssignmentMemberValue,
     ConsumerGroupTargetAssignmentMetadataKey,
-    ConsumerGroupTargetAssignmentMetadataValue,
 )
 from protocol.errors import ErrorCode
 from protocol.schema import Message
@@ -75,34 +71,29 @@ class ConsumerGroups:
 
     # ---- the log
 
-    def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None:
+    def replay(self, key: Any, value: Any, timestamp_ms: int) -> None:
         group = self.groups.get(key.group_id)
         if group is None:
             if value is None:
                 return
             group = self.groups[key.group_id] = self._new_group(key.group_id)
         match key:
+            case ConsumerGroupMetadataKey() if value is None:
+                del self.groups[group.group_id]
             case ConsumerGroupMetadataKey():
-                self._replay_epoch(group, value, timestamp_ms)
+                group.replay_epoch(value, timestamp_ms)
             case ConsumerGroupMemberMetadataKey():
                 _replay_member(group, key.member_id, value)
             case ConsumerGroupCurrentMemberAssignmentKey():
                 _replay_current(group, key.member_id, value)
             case ConsumerGroupTargetAssignmentMemberKey():
-                _replay_target(group, key.member_id, value)
+                group.replay_target(key.member_id, None if value is None else partitions_of(value.topic_partitions))
             case ConsumerGroupTargetAssignmentMetadataKey():
-                _replay_assignment_epoch(group, value)
+                group.replay_assignment_epoch(value)
             case ConsumerGroupRegularExpressionKey():
                 _replay_pattern(group, key.regular_expression, value)
             case ConsumerGroupPartitionMetadataKey():
                 group.has_partition_metadata = value is not None
-
-    def _replay_epoch(self, group: ConsumerGroup, value: Message | None, timestamp_ms: int) -> None:
-        if value is None:
-            del self.groups[group.group_id]
-            return
-        assert isinstance(value, ConsumerGroupMetadataValue)
-        group.epoch, group.metadata_hash, group.recorded_ms = value.epoch, value.metadata_hash, timestamp_ms
 
     def forget(self, group_id: str) -> None:
         self.groups.pop(group_id, None)
@@ -150,22 +141,6 @@ def _replay_current(group: ConsumerGroup, member_id: str, value: Message | None)
         member = ConsumerMember(member_id=member_id)
     assert value is None or isinstance(value, ConsumerGroupCurrentMemberAssignmentValue)
     group.put(with_assignment(member, value))
-
-
-def _replay_target(group: ConsumerGroup, member_id: str, value: Message | None) -> None:
-    if value is None:
-        group.target.pop(member_id, None)
-        return
-    assert isinstance(value, ConsumerGroupTargetAssignmentMemberValue)
-    group.target[member_id] = partitions_of(value.topic_partitions)
-
-
-def _replay_assignment_epoch(group: ConsumerGroup, value: Message | None) -> None:
-    if value is None:
-        group.assignment_epoch, group.assigned_ms = NO_ASSIGNMENT_EPOCH, 0
-        return
-    assert isinstance(value, ConsumerGroupTargetAssignmentMetadataValue)
-    group.assignment_epoch, group.assigned_ms = value.assignment_epoch, value.assignment_timestamp
 
 
 def _replay_pattern(group: ConsumerGroup, pattern: str, value: Message | None) -> None:

@@ -22,7 +22,7 @@ from broker.coordinator.groups.consumer.pattern_search import Hidden, PatternSea
 from broker.coordinator.groups.consumer.rebalances import Change, Rebalances
 from broker.coordinator.groups.consumer.sessions import Sessions
 from broker.coordinator.groups.group import Groups
-from broker.coordinator.groups.modern.assignments import OwnedPartitions, are_within
+from broker.coordinator.groups.modern.assignments import OwnedPartitions, are_within, listed_as
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH, STATIC_LEAVING_EPOCH
 from broker.coordinator.groups.modern.topics import Topics
 from broker.coordinator.groups.settings import GroupSettings
@@ -223,8 +223,5 @@ def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
 
 def _assignment(owned: OwnedPartitions) -> ConsumerGroupHeartbeatResponse.Assignment:
     return ConsumerGroupHeartbeatResponse.Assignment(
-        topic_partitions=[
-            ConsumerGroupHeartbeatResponse.TopicPartitions(topic_id=topic_id, partitions=sorted(owned[topic_id]))
-            for topic_id in sorted(owned)
-        ]
+        topic_partitions=listed_as(ConsumerGroupHeartbeatResponse.TopicPartitions, owned)
     )

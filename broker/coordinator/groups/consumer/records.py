@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from broker.coordinator.groups.consumer.members import ClassicSide, ConsumerMember
-from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions
+from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions, listed_as
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH, MemberState
 from protocol.coordinator.group import (
     ConsumerGroupCurrentMemberAssignmentKey,
@@ -113,12 +113,7 @@ def member_record(group_id: str, member: ConsumerMember) -> CoordinatorRecord:
 
 def target_record(group_id: str, member_id: str, partitions: Partitions) -> CoordinatorRecord:
     value = ConsumerGroupTargetAssignmentMemberValue(
-        topic_partitions=[
-            ConsumerGroupTargetAssignmentMemberValue.TopicPartition(
-                topic_id=topic_id, partitions=sorted(partitions[topic_id])
-            )
-            for topic_id in sorted(partitions)
-        ]
+        topic_partitions=listed_as(ConsumerGroupTargetAssignmentMemberValue.TopicPartition, partitions)
     )
     return _record(ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id), value)
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Protocol, TypeAlias
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Protocol, TypeAlias, TypeVar
 
 from protocol.ids import Uuid
+
+T = TypeVar("T")
 
 Partitions: TypeAlias = Mapping[Uuid, frozenset[int]]
 """What a member is to have. No topic is without partitions."""
@@ -23,6 +25,24 @@ class TopicPartitions(Protocol):
 
 def partitions_of(listed: Iterable[TopicPartitions]) -> Partitions:
     return {each.topic_id: frozenset(each.partitions) for each in listed if each.partitions}
+
+
+def listed_as(kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]) -> list[T]:
+    """Returns partitions in the class that a record or a message has for them. Equal ones make equal lists."""
+    return [kind(topic_id=topic_id, partitions=sorted(partitions[topic_id])) for topic_id in sorted(partitions)]
+
+
+def united(parts: Iterable[Partitions]) -> Partitions:
+    found: dict[Uuid, set[int]] = {}
+    for part in parts:
+        for topic_id, partitions in part.items():
+            found.setdefault(topic_id, set()).update(partitions)
+    return {topic_id: frozenset(partitions) for topic_id, partitions in found.items()}
+
+
+def without(partitions: Partitions, others: Partitions) -> Partitions:
+    left = {topic_id: each.difference(others.get(topic_id, ())) for topic_id, each in partitions.items()}
+    return {topic_id: each for topic_id, each in left.items() if each}
 
 
 def are_within(listed: Iterable[TopicPartitions], owned: OwnedPartitions) -> bool:

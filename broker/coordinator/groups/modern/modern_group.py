@@ -15,17 +15,16 @@ Counterpart: ModernGroup; KIP-848.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.groups.modern.assignments import Partitions
-from broker.coordinator.groups.modern.members import MemberWithEpoch, ModernMember
+from broker.coordinator.groups.modern.members import MemberWithEpoch
 from broker.coordinator.groups.modern.tally import Tally
 from broker.coordinator.groups.modern.topics import Topics
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
 
 E = TypeVar("E", bound=MemberWithEpoch)
-M = TypeVar("M", bound=ModernMember)
 T = TypeVar("T")
 
 FIRST_EPOCH: Final = 1
@@ -52,6 +51,22 @@ class GroupWithEpochs(Generic[E, T]):
         self.last_rebalance: tuple[int, str] | None = None
         """When the epoch has begun, and why. It is soft state, for people who ask."""
         self._last_hash: tuple[TopicsImage, frozenset[str], int] | None = None
+
+    def replay_epoch(self, value: Any, timestamp_ms: int) -> None:
+        self.epoch, self.metadata_hash, self.recorded_ms = value.epoch, value.metadata_hash, timestamp_ms
+
+    def replay_assignment_epoch(self, value: Any) -> None:
+        """`value` is None for a tombstone."""
+        if value is None:
+            self.assignment_epoch, self.assigned_ms = NO_ASSIGNMENT_EPOCH, 0
+        else:
+            self.assignment_epoch, self.assigned_ms = value.assignment_epoch, value.assignment_timestamp
+
+    def replay_target(self, member_id: str, target: T | None) -> None:
+        if target is None:
+            self.target.pop(member_id, None)
+        else:
+            self.target[member_id] = target
 
     def hash_of(self, names: frozenset[str], topics: Topics) -> int:
         """Returns the hash of the metadata of some topics. That of the same ones as last time is known, as long as the
@@ -96,7 +111,7 @@ class GroupWithEpochs(Generic[E, T]):
         )
 
 
-class ModernGroup(GroupWithEpochs[M, Partitions]):
+class ModernGroup(GroupWithEpochs[E, Partitions]):
     """A group whose members subscribe to topics."""
 
     def __init__(self, group_id: str) -> None:

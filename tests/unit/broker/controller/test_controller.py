@@ -262,7 +262,7 @@ async def test_what_the_quorum_refuses_ends_the_leadership() -> None:
 
 
 async def test_levels_that_are_not_served_stop_the_node_before_it_writes() -> None:
-    bootstrap = BootstrapMetadata([BOOTSTRAPPED, level_record("share.version", 1)], "the file")
+    bootstrap = BootstrapMetadata([BOOTSTRAPPED, level_record("share.version", 3)], "the file")
     node = Node(bootstrap=bootstrap)
     node.quorum.elect()
     assert not node.controller.is_active and node.quorum.records() == []

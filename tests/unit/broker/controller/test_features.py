@@ -147,10 +147,10 @@ def test_metadata_versions_by_name_and_by_what_they_changed() -> None:
 
 
 def test_levels_above_what_is_served_name_their_cure() -> None:
-    problems = unserved_levels([("share.version", 1), (METADATA_VERSION, 30), ("streams.version", 2)])
+    problems = unserved_levels([("share.version", 3), (METADATA_VERSION, 30), ("streams.version", 2)])
     (problem,) = problems
     command = "kafka-features --bootstrap-server HOST:PORT downgrade"
-    assert problem.endswith(f"{command} --feature share.version=0 --feature streams.version=1")
+    assert problem.endswith(f"{command} --feature share.version=2 --feature streams.version=1")
     assert "metadata.version=33" in unserved_levels([(METADATA_VERSION, 34)])[0]
     assert "upgrade" in unserved_levels([(METADATA_VERSION, 5)])[0]
 

@@ -23,16 +23,16 @@ def test_what_is_served_is_not_refused() -> None:
 
 
 def test_levels_and_acls_are_refused_with_their_cure() -> None:
-    levels, acls = refusals(image_of(level_record("share.version", 1), ACL))
-    assert "downgrade --feature share.version=0" in levels
+    levels, acls = refusals(image_of(level_record("share.version", 3), ACL))
+    assert "downgrade --feature share.version=2" in levels
     assert "1 ACL(s)" in acls and "--insecure-ignore authorizer" in acls
     assert refusals(image_of(ACL), {"authorizer"}) == []
 
 
 def test_the_bootstrap_counts_while_the_log_is_empty() -> None:
-    bootstrap = BootstrapMetadata([BOOTSTRAPPED, level_record("share.version", 1)], "the file")
+    bootstrap = BootstrapMetadata([BOOTSTRAPPED, level_record("share.version", 3)], "the file")
     (problem,) = activation_problems(EMPTY_IMAGE, bootstrap)
-    assert "share.version 1" in problem and "the file" in problem
+    assert "share.version 3" in problem and "the file" in problem
     assert activation_problems(image_of(), bootstrap) == []
 
 

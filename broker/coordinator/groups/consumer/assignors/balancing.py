@@ -14,7 +14,7 @@ from heapq import heapreplace
 from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
-from broker.coordinator.groups.consumer.assignors.subscribers import subscribers_by_topic
+from broker.coordinator.groups.modern.subscribers import subscribers_by_topic
 from broker.environment.grouping import grouped
 from protocol.ids import Uuid
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
-from broker.coordinator.groups.consumer.assignors.subscribers import subscribers_by_topic
+from broker.coordinator.groups.modern.subscribers import subscribers_by_topic
 from protocol.ids import Uuid
 
 
@@ -20,7 +20,8 @@ class RangeAssignor:
 
     def assign(self, members: Mapping[str, MemberSubscription], topics: Mapping[Uuid, TopicMetadata]) -> Assignment:
         assignment: Assignment = {member_id: {} for member_id in members}
-        for topic, subscribers in subscribers_by_topic(sorted(members.values(), key=_place)).items():
+        in_order = sorted(members.values(), key=_place)
+        for topic, subscribers in subscribers_by_topic(in_order).items():
             partition_count = topics[topic].partition_count
             size, larger_ranges = divmod(partition_count, len(subscribers))
             start = 0

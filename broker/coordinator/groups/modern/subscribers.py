@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Protocol
 
-from broker.coordinator.groups.consumer.assignors.assignment import MemberSubscription
 from protocol.ids import Uuid
 
 
-def subscribers_by_topic(members: Iterable[MemberSubscription]) -> dict[Uuid, Sequence[str]]:
+class Subscription(Protocol):
+    @property
+    def member_id(self) -> str: ...
+
+    @property
+    def topics(self) -> frozenset[Uuid]: ...
+
+
+def subscribers_by_topic(members: Iterable[Subscription]) -> dict[Uuid, Sequence[str]]:
     """Returns the ids of the subscribers in the order of `members`. Topics with the same subscribers share one list."""
     subscriptions: dict[frozenset[Uuid], int] = {}
     numbered = [(subscriptions.setdefault(member.topics, len(subscriptions)), member.member_id) for member in members]

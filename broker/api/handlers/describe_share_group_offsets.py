@@ -1,0 +1,115 @@
+"""DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets of share groups, and their lag (KIP-1226).
+
+The lag counts the records behind the start offset that are still to be delivered. It is -1 while the leader of the
+partition does not answer; Kafka then hides the start offset too. A share coordinator that does not answer is an error
+of the partition; Kafka then reports that there is no offset.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Final
+
+from broker.api.handlers.context import RequestContext
+from broker.api.handlers.group_requests import share_requests
+from broker.coordinator.share_state.values import NO_COUNT, NO_START_OFFSET, SharePartitionKey, StateResult, refusal
+from broker.environment.grouping import slices
+from protocol.acls import Operation, ResourceType
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import ZERO_UUID, TopicPartition
+from protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsResponse,
+)
+
+GROUPS_AT_ONCE: Final = 16
+NO_LAG: Final = -1
+
+Asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup
+Group = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup
+Topic = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseTopic
+Partition = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition
+
+
+def handle(
+    request: DescribeShareGroupOffsetsRequest, context: RequestContext
+) -> asyncio.Future[DescribeShareGroupOffsetsResponse]:
+    return asyncio.ensure_future(_describe(request, context))
+
+
+async def _describe(
+    request: DescribeShareGroupOffsetsRequest, context: RequestContext
+) -> DescribeShareGroupOffsetsResponse:
+    groups: list[Group] = []
+    for some in slices(request.groups, GROUPS_AT_ONCE):
+        groups += await asyncio.gather(*(_group(asked, context) for asked in some))
+    return DescribeShareGroupOffsetsResponse(groups=groups)
+
+
+async def _group(asked: Asked, context: RequestContext) -> Group:
+    try:
+        share_requests(context)
+        context.require(Operation.DESCRIBE, ResourceType.GROUP, asked.group_id)
+        if asked.topics is None:
+            topics, refused = await _all_topics(asked.group_id, context), frozenset[str]()
+        else:
+            topics = {topic.topic_name: topic.partitions for topic in asked.topics}
+            refused = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, str)
+    except ApiError as error:
+        return Group(group_id=asked.group_id, error_code=error.code, error_message=error.message)
+    return Group(group_id=asked.group_id, topics=await _topics(asked.group_id, topics, refused, context))
+
+
+async def _all_topics(group_id: str, context: RequestContext) -> dict[str, list[int]]:
+    """Returns the partitions that the group has a state for, without topics that the sender may not see."""
+    topics: dict[str, list[int]] = {}
+    for key in await context.node.groups.share.initialized(group_id):
+        name = context.node.groups.topics.name_of(key.topic_id)
+        if name is not None:
+            topics.setdefault(name, []).append(key.partition)
+    hidden = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, str, log=False)
+    return {name: indexes for name, indexes in topics.items() if name not in hidden}
+
+
+async def _topics(
+    group_id: str, topics: Mapping[str, list[int]], refused: frozenset[str], context: RequestContext
+) -> list[Topic]:
+    by_name = context.node.metadata.image.topics.by_name
+    known = {name: by_name[name] for name in topics if name in by_name and name not in refused}
+    keys = {
+        TopicPartition(name, index): SharePartitionKey(group_id, topic.id, index)
+        for name, topic in known.items()
+        for index in topics[name]
+        if index in topic.partitions and group_id
+    }
+    summaries = await context.node.groups.share.summaries(keys.values())
+    states = {partition: summaries[key] for partition, key in keys.items()}
+    ends = await context.node.end_offsets.of(partition for partition, state in states.items() if _has_lag(state))
+
+    def described(partition: TopicPartition) -> Partition:
+        is_refused = partition.topic in refused
+        state = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED) if is_refused else states.get(partition, StateResult())
+        end_offset = ends.get(partition)
+        lag = NO_LAG if end_offset is None else max(0, end_offset - state.start_offset - state.delivery_complete_count)
+        return Partition(
+            partition_index=partition.partition,
+            start_offset=NO_START_OFFSET if state.error else state.start_offset,
+            leader_epoch=state.leader_epoch,
+            lag=lag,
+            error_code=state.error,
+            error_message=state.message,
+        )
+
+    return [
+        Topic(
+            topic_name=name,
+            topic_id=known[name].id if name in known else ZERO_UUID,
+            partitions=[described(TopicPartition(name, index)) for index in indexes],
+        )
+        for name, indexes in topics.items()
+    ]
+
+
+def _has_lag(state: StateResult) -> bool:
+    return not state.error and state.start_offset != NO_START_OFFSET and state.delivery_complete_count != NO_COUNT

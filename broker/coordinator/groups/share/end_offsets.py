@@ -1,0 +1,108 @@
+"""Asks the leaders of partitions for their high watermarks, from which the lag of a share group follows.
+
+Counterpart: NetworkPartitionMetadataClient.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Final
+
+from broker.environment.grouping import grouped
+from broker.metadata.image import MetadataImage
+from broker.metadata.registrations import Endpoint
+from broker.replication.replica_manager import ReplicaManager
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import TopicPartition, by_topic
+from protocol.schema import UnsupportedVersionError
+
+if TYPE_CHECKING:
+    from broker.coordinator.share_state.remote_coordinator import Link
+
+TIMEOUT_S: Final = 5.0
+LATEST: Final = -1
+CONSUMER_ID: Final = -1
+
+
+class EndOffsets:
+    def __init__(
+        self,
+        node_id: int,
+        replicas: ReplicaManager,
+        image: Callable[[], MetadataImage],
+        endpoint_of: Callable[[int], Endpoint | None],
+        connect: Callable[[Endpoint], Link],
+    ) -> None:
+        """`endpoint_of` gives the endpoint of a broker that is alive."""
+        self._node_id = node_id
+        self._replicas = replicas
+        self._image = image
+        self._endpoint_of = endpoint_of
+        self._connect = connect
+        self._links: dict[int, tuple[Endpoint, Link]] = {}
+
+    async def of(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        """A partition is missing from the result if its leader does not answer."""
+        by_leader = grouped(partitions, self._leader_of)
+        found = self._here(by_leader.pop(self._node_id, ()))
+        for some in await asyncio.gather(*(self._ask(leader, each) for leader, each in by_leader.items())):
+            found |= some
+        return found
+
+    def _leader_of(self, partition: TopicPartition) -> int:
+        topic = self._image().topics.by_name.get(partition.topic)
+        return (
+            -1
+            if topic is None or partition.partition not in topic.partitions
+            else topic.partitions[partition.partition].leader
+        )
+
+    def _here(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        found = {}
+        for partition in partitions:
+            try:
+                found[partition] = self._replicas.replica(*partition).log.high_watermark
+            except ApiError:
+                continue
+        return found
+
+    async def _ask(self, leader: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
+        from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse  # one node asks nobody
+
+        endpoint = self._endpoint_of(leader)
+        if endpoint is None:
+            return {}
+        topics = [
+            ListOffsetsRequest.ListOffsetsTopic(
+                name=name,
+                partitions=[
+                    ListOffsetsRequest.ListOffsetsPartition(partition_index=each, timestamp=LATEST) for each in indexes
+                ],
+            )
+            for name, indexes in by_topic(partitions).items()
+        ]
+        try:
+            request = ListOffsetsRequest(replica_id=CONSUMER_ID, topics=topics)
+            response = await self._link(leader, endpoint).send(request, timeout_s=TIMEOUT_S)
+        except (OSError, UnsupportedVersionError):
+            return {}
+        assert isinstance(response, ListOffsetsResponse)
+        return {
+            TopicPartition(topic.name, each.partition_index): each.offset
+            for topic in response.topics
+            for each in topic.partitions
+            if each.error_code == ErrorCode.NONE
+        }
+
+    def _link(self, broker_id: int, endpoint: Endpoint) -> Link:
+        known = self._links.get(broker_id)
+        if known is None or known[0] != endpoint:
+            if known is not None:
+                known[1].close()
+            known = self._links[broker_id] = endpoint, self._connect(endpoint)
+        return known[1]
+
+    def close(self) -> None:
+        for _, link in self._links.values():
+            link.close()

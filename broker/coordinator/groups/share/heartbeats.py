@@ -1,0 +1,177 @@
+"""ShareGroupHeartbeat: members join, stay and leave. Nothing here changes a group; the records do.
+
+The group begins a new epoch when subscriptions or topics change, and when further partitions have got their state.
+Counterpart: shareGroupHeartbeat of GroupMetadataManager.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.modern.assignments import Partitions, listed_as
+from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
+from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
+from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.share import records
+from broker.coordinator.groups.share.assignor import Subscriber, assign
+from broker.coordinator.groups.share.members import ShareMember
+from broker.coordinator.groups.share.share_group import ShareGroup
+from broker.coordinator.groups.share.share_groups import ShareGroups
+from broker.coordinator.groups.share.state_changes import lacks_state
+from broker.coordinator.runtime.shard import Outcome
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+
+logger = logging.getLogger(__name__)
+
+SHORT_INTERVAL_MS: Final = 100
+"""A member that waits for its first partitions asks again so soon. With Kafka it is idle for a whole interval."""
+SHORT_INTERVALS_FOR_MS: Final = 3000
+"""Members stop hurrying if the share coordinator takes longer."""
+
+
+class Heard(NamedTuple):
+    response: ShareGroupHeartbeatResponse
+    needs_state: bool = False
+    """Whether partitions of the group have to be initialized or verified."""
+
+
+def heartbeat(groups: ShareGroups, client: Client, request: ShareGroupHeartbeatRequest, now_ms: int) -> Outcome[Heard]:
+    if request.member_epoch == LEAVING_EPOCH:
+        group = groups.group(request.group_id)
+        member = group.member(request.member_id)
+        logger.info("group %s: member %s leaves", group.group_id, member.member_id)
+        response = ShareGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVING_EPOCH)
+        return groups.remove(group, member, Heard(response))
+    # A member of a deleted group gets UNKNOWN_MEMBER_ID and joins again. Kafka's GROUP_ID_NOT_FOUND would end it.
+    return _Heartbeat(groups, groups.group(request.group_id, may_create=True), now_ms).answer(client, request)
+
+
+class _Heartbeat:
+    def __init__(self, groups: ShareGroups, group: ShareGroup, now_ms: int) -> None:
+        self._groups = groups
+        self._group = group
+        self._now_ms = now_ms
+        self._timings = groups.settings.share_timings(group.group_id)
+        self._new: list[CoordinatorRecord] = []
+
+    def answer(self, client: Client, request: ShareGroupHeartbeatRequest) -> Outcome[Heard]:
+        group, names = self._group, request.subscribed_topic_names
+        before = self._sender(request)
+        member = replace(
+            before,
+            rack_id=request.rack_id or before.rack_id,
+            topics=before.topics if names is None else frozenset(names),
+            client_id=client.client_id,
+            client_host=client.client_host,
+        )
+        if member != before:
+            self._new.append(records.member_record(group.group_id, member))
+        topics = group.topics_after(member.member_id, member.topics)
+        epoch = self._next_epoch(before, member, topics)
+        member = self._reconciled(member, epoch)
+        self._groups.prolong(group.group_id, member.member_id)
+        is_lacking = lacks_state(group.tracked, topics, self._groups.topics.image)
+        response = ShareGroupHeartbeatResponse(
+            member_id=member.member_id,
+            member_epoch=member.epoch,
+            heartbeat_interval_ms=self._interval_ms(member, epoch, is_lacking),
+        )
+        if names is not None or member.assigned != before.assigned:
+            partitions = listed_as(ShareGroupHeartbeatResponse.TopicPartitions, member.assigned)
+            response.assignment = ShareGroupHeartbeatResponse.Assignment(topic_partitions=partitions)
+        return Outcome(Heard(response, is_lacking or not group.is_verified), self._new, saw=(group.group_id,))
+
+    def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
+        """Returns the member as it was before the request. Its previous epoch is good, because the answer with its
+        present one may have been lost."""
+        group, member_id, epoch = self._group, request.member_id, request.member_epoch
+        size_max = self._groups.settings.share_group_size_max
+        if member_id not in group.members and len(group.members) >= size_max:
+            message = f"The share group has reached its maximum capacity of {size_max} members."
+            raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, message)
+        if epoch == JOINING_EPOCH:
+            logger.info("group %s: member %s joins", group.group_id, member_id)
+            return group.members.get(member_id) or ShareMember(member_id=member_id)
+        member = group.member(member_id)
+        if epoch not in (member.epoch, member.previous_epoch):
+            message = f"The member is in epoch {member.epoch}, not {epoch}. It must join again."
+            raise ApiError(ErrorCode.FENCED_MEMBER_EPOCH, message)
+        return member
+
+    def _next_epoch(self, before: ShareMember, member: ShareMember, names: frozenset[str]) -> int:
+        group, topics = self._group, self._groups.topics
+        metadata_hash = group.hash_of(names, topics)
+        if before.topics != member.topics:
+            does = "subscribes to other topics" if member.member_id in group.members else "joins"
+            reason = f"{member.client_id} {does}"
+        elif metadata_hash != group.metadata_hash:
+            reason = "its topics have changed"
+        elif group.assignment_epoch >= group.epoch and group.covered != _assignable(group, names, topics):
+            reason = "further partitions are ready"
+        else:
+            return group.epoch
+        self._groups.counters.share_rebalances += 1
+        group.last_rebalance = self._now_ms, reason
+        self._new.append(records.epoch_record(group.group_id, group.epoch + 1, metadata_hash))
+        return group.epoch + 1
+
+    def _reconciled(self, member: ShareMember, epoch: int) -> ShareMember:
+        """Returns the member with its target assignment, less the topics that it has given up since."""
+        group = self._group
+        target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)
+        # The interval spares members needless changes. While nothing is assigned, it would only keep them idle.
+        may_assign = not group.covered or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)
+        if target_epoch < epoch and may_assign:
+            target_epoch, target = epoch, self._assign(member, epoch)
+        if member.epoch == target_epoch and epoch == group.epoch:
+            return member
+        subscribed = self._groups.topics.ids(member.topics)
+        after = replace(member, assigned={each: target[each] for each in target if each in subscribed})
+        if member.epoch != target_epoch:
+            after = replace(after, epoch=target_epoch, previous_epoch=member.epoch)
+        if after != member:
+            self._new.append(records.current_record(group.group_id, after))
+        return after
+
+    def _assign(self, updated: ShareMember, epoch: int) -> Partitions:
+        """Records a new target assignment, and returns the member's part."""
+        group, topics = self._group, self._groups.topics
+        members = {**group.members, updated.member_id: updated}.values()
+        ids = {names: topics.ids(names) for names in {member.topics for member in members}}
+        subscribers = [
+            Subscriber(member.member_id, ids[member.topics], group.target.get(member.member_id, NOTHING_ASSIGNED))
+            for member in members
+        ]
+        assigned = assign(subscribers, group.tracked.initialized)
+        changed = {member_id: each for member_id, each in assigned.items() if group.target.get(member_id) != each}
+        self._new += [records.target_record(group.group_id, member_id, each) for member_id, each in changed.items()]
+        self._new.append(records.assignment_epoch_record(group.group_id, epoch, self._now_ms))
+        logger.info(
+            "group %s: epoch %d has %d members, and %d of them a new assignment",
+            group.group_id,
+            epoch,
+            len(assigned),
+            len(changed),
+        )
+        return assigned[updated.member_id]
+
+    def _interval_ms(self, member: ShareMember, epoch: int, is_lacking: bool) -> int:
+        group, interval_ms = self._group, self._timings.heartbeat_interval_ms
+        if member.assigned:
+            return interval_ms
+        if member.epoch < epoch:
+            due_in_ms = group.assigned_ms + self._timings.assignment_interval_ms - self._now_ms
+            return min(interval_ms, max(due_in_ms, SHORT_INTERVAL_MS))
+        is_recent = epoch > group.epoch or self._now_ms - group.recorded_ms < SHORT_INTERVALS_FOR_MS
+        return min(interval_ms, SHORT_INTERVAL_MS) if is_lacking and is_recent else interval_ms
+
+
+def _assignable(group: ShareGroup, names: frozenset[str], topics: Topics) -> Partitions:
+    initialized = group.tracked.initialized
+    return {topic_id: initialized[topic_id] for topic_id in topics.ids(names) if topic_id in initialized}

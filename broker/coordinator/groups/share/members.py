@@ -1,0 +1,13 @@
+"""A member of a share group. Counterpart: ShareGroupMember."""
+
+from __future__ import annotations
+
+from broker.coordinator.groups.modern.assignments import Partitions
+from broker.coordinator.groups.modern.members import MemberWithEpoch
+from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
+
+
+class ShareMember(MemberWithEpoch, frozen=True, kw_only=True):
+    topics: frozenset[str] = frozenset()
+    """The names that it subscribes to."""
+    assigned: Partitions = NOTHING_ASSIGNED

@@ -1,0 +1,126 @@
+"""The records of share groups in `__consumer_offsets`. Counterpart: GroupCoordinatorRecordHelpers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.coordinator.groups.modern.assignments import Partitions, listed_as, partitions_of
+from broker.coordinator.groups.modern.members import LEAVING_EPOCH
+from broker.coordinator.groups.share.members import ShareMember
+from broker.coordinator.groups.share.tracked import Tracked
+from broker.metadata.image import TopicsImage
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.coordinator.share_group import (
+    ShareGroupCurrentMemberAssignmentKey,
+    ShareGroupCurrentMemberAssignmentValue,
+    ShareGroupMemberMetadataKey,
+    ShareGroupMemberMetadataValue,
+    ShareGroupMetadataKey,
+    ShareGroupMetadataValue,
+    ShareGroupStatePartitionMetadataKey,
+    ShareGroupStatePartitionMetadataValue,
+    ShareGroupTargetAssignmentMemberKey,
+    ShareGroupTargetAssignmentMemberValue,
+    ShareGroupTargetAssignmentMetadataKey,
+    ShareGroupTargetAssignmentMetadataValue,
+)
+
+RECORD_TYPES: Final = frozenset(range(10, 16))
+
+
+# ---- the group
+
+
+def epoch_record(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRecord:
+    value = ShareGroupMetadataValue(epoch=epoch, metadata_hash=metadata_hash)
+    return CoordinatorRecord(ShareGroupMetadataKey(group_id=group_id), value, 0)
+
+
+def assignment_epoch_record(group_id: str, epoch: int, now_ms: int) -> CoordinatorRecord:
+    value = ShareGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=now_ms)
+    return CoordinatorRecord(ShareGroupTargetAssignmentMetadataKey(group_id=group_id), value, 0)
+
+
+def tracked_record(group_id: str, tracked: Tracked, image: TopicsImage) -> CoordinatorRecord:
+    """Leaves out deleted topics. The share coordinator removes their state by itself."""
+    kind, by_id = ShareGroupStatePartitionMetadataValue, image.by_id
+    tracked = tracked.only(by_id)
+
+    def named(partitions: Partitions) -> list[ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo]:
+        return [
+            replace(each, topic_name=by_id[each.topic_id].name)
+            for each in listed_as(kind.TopicPartitionsInfo, partitions)
+        ]
+
+    value = kind(
+        initializing_topics=named(tracked.initializing),
+        initialized_topics=named(tracked.initialized),
+        deleting_topics=[
+            kind.TopicInfo(topic_id=each, topic_name=by_id[each].name) for each in sorted(tracked.deleting)
+        ],
+    )
+    return CoordinatorRecord(ShareGroupStatePartitionMetadataKey(group_id=group_id), value, 0)
+
+
+def tracked_of(value: ShareGroupStatePartitionMetadataValue | None) -> Tracked:
+    if value is None:
+        return Tracked()
+    deleting = frozenset(each.topic_id for each in value.deleting_topics)
+    return Tracked(partitions_of(value.initializing_topics), partitions_of(value.initialized_topics), deleting)
+
+
+def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
+    """Tombstones for an empty group. Apache Kafka does not load a log in which they come in another order."""
+    kinds = ShareGroupTargetAssignmentMetadataKey, ShareGroupStatePartitionMetadataKey, ShareGroupMetadataKey
+    return [CoordinatorRecord(kind(group_id=group_id), None, 0) for kind in kinds]
+
+
+# ---- its members
+
+
+def member_record(group_id: str, member: ShareMember) -> CoordinatorRecord:
+    value = ShareGroupMemberMetadataValue(
+        rack_id=member.rack_id,
+        client_id=member.client_id,
+        client_host=member.client_host,
+        subscribed_topic_names=sorted(member.topics),
+    )
+    return CoordinatorRecord(ShareGroupMemberMetadataKey(group_id=group_id, member_id=member.member_id), value, 0)
+
+
+def with_metadata(member: ShareMember, value: ShareGroupMemberMetadataValue) -> ShareMember:
+    topics = frozenset(value.subscribed_topic_names)
+    return replace(
+        member, rack_id=value.rack_id, client_id=value.client_id, client_host=value.client_host, topics=topics
+    )
+
+
+def target_record(group_id: str, member_id: str, partitions: Partitions) -> CoordinatorRecord:
+    kind = ShareGroupTargetAssignmentMemberValue
+    value = kind(topic_partitions=listed_as(kind.TopicPartition, partitions))
+    return CoordinatorRecord(ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id), value, 0)
+
+
+def current_record(group_id: str, member: ShareMember) -> CoordinatorRecord:
+    value = ShareGroupCurrentMemberAssignmentValue(
+        member_epoch=member.epoch,
+        previous_member_epoch=member.previous_epoch,
+        state=member.state,
+        assigned_partitions=listed_as(ShareGroupCurrentMemberAssignmentValue.TopicPartitions, member.assigned),
+    )
+    key = ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member.member_id)
+    return CoordinatorRecord(key, value, 0)
+
+
+def with_assignment(member: ShareMember, value: ShareGroupCurrentMemberAssignmentValue | None) -> ShareMember:
+    if value is None:
+        return replace(member, epoch=LEAVING_EPOCH, previous_epoch=LEAVING_EPOCH, assigned={})
+    assigned = partitions_of(value.assigned_partitions)
+    return replace(member, epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, assigned=assigned)
+
+
+def member_tombstones(group_id: str, member_id: str) -> list[CoordinatorRecord]:
+    kinds = ShareGroupCurrentMemberAssignmentKey, ShareGroupTargetAssignmentMemberKey, ShareGroupMemberMetadataKey
+    return [CoordinatorRecord(kind(group_id=group_id, member_id=member_id), None, 0) for kind in kinds]

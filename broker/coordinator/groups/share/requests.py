@@ -1,0 +1,215 @@
+"""The requests about share groups, on their way from the handlers to the shard and to the share coordinator.
+
+A change of the state of partitions takes a step on the shard, calls to the share coordinator, and another step. One
+group has one such change under way, so a deletion never overtakes an initialization. No heartbeat waits for it.
+Counterpart: the share half of GroupCoordinatorService.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Final, TypeAlias, TypeVar
+from weakref import WeakValueDictionary
+
+from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.group_shard import GroupShard
+from broker.coordinator.groups.group_shards import GroupShards
+from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
+from broker.coordinator.groups.share import state_changes
+from broker.coordinator.groups.share.description import DescribedGroup, describe
+from broker.coordinator.groups.share.heartbeats import Heard, heartbeat
+from broker.coordinator.groups.share.state_changes import Calls
+from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.share_state.values import ReadSummary, SharePartitionKey, StateResult
+from broker.environment.grouping import portions
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import Uuid
+from protocol.messages.delete_groups import DeleteGroupsResponse
+from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+Results: TypeAlias = dict[SharePartitionKey, StateResult]
+
+MEMBER_ID_LENGTH_MAX: Final = 36
+CALLS_AT_ONCE: Final = 100
+
+
+class ShareRequests:
+    """The coroutines raise ApiError if the whole request fails."""
+
+    def __init__(self, shards: GroupShards) -> None:
+        self._shards = shards
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._initializing: dict[str, asyncio.Task[None]] = {}
+
+    # ---- members
+
+    def heartbeat(self, client: Client, request: ShareGroupHeartbeatRequest) -> Answer[ShareGroupHeartbeatResponse]:
+        group_id = request.group_id
+        if not self._shards.is_active:
+            return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        mistake = _mistake(request)
+        if mistake is not None:
+            return _refused(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
+
+        def operation(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
+            try:
+                return heartbeat(shard.share, client, request, now_ms)
+            except ApiError as error:
+                return Outcome(_refused(error), saw=(group_id,))
+
+        def respond(heard: Heard) -> ShareGroupHeartbeatResponse:
+            if heard.needs_state and group_id not in self._initializing:
+                task = self._initializing[group_id] = asyncio.get_running_loop().create_task(self._initialize(group_id))
+                task.add_done_callback(lambda _: self._initializing.pop(group_id))
+            return heard.response
+
+        heard = self._shards.perform(
+            group_id, "share-group-heartbeat", operation, lambda error: _refused(ApiError(error))
+        )
+        return mapped(heard, respond)
+
+    def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
+        return self._shards.perform_by_partition(
+            group_ids,
+            "share-group-describe",
+            lambda shard, ids: describe(shard.share, ids),
+            lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
+        )
+
+    # ---- the state of partitions
+
+    async def _initialize(self, group_id: str) -> None:
+        """Gives a state to the partitions that have none. After a failure the next heartbeat starts this again.
+
+        The two coordinators write different logs, and a power failure may cut either short. So a state that exists is
+        kept even if the group does not know it, and a state that the group knows is looked for after a load."""
+        try:
+            async with self._lock(group_id):
+                calls = await self._step(
+                    group_id, lambda shard: state_changes.begin_initializing(shard.share, group_id)
+                )
+                results = await self.summaries(calls)
+                results |= await self._call({key: calls[key] for key in calls if results[key] == StateResult()})
+                failures = _failures(results)
+                done = [key for key in calls if key.topic_id not in failures]
+                await self._step(
+                    group_id,
+                    lambda shard: state_changes.end_initializing(shard.share, group_id, done, is_verified=not failures),
+                )
+        except ApiError as error:  # The group was deleted, or has moved to another coordinator.
+            logger.debug("group %s: its partitions were not initialized: %s", group_id, error)
+            return
+        for topic_id, failure in failures.items():
+            name = self._shards.topics.name_of(topic_id)
+            if name is not None and self._shards.is_active:
+                logger.warning("group %s cannot read topic %s yet: %s", group_id, name, failure.message)
+
+    async def initialized(self, group_id: str) -> list[SharePartitionKey]:
+        """Returns the partitions that have a state. An unknown group has none."""
+
+        def keys(shard: GroupShard) -> Outcome[list[SharePartitionKey]]:
+            group = shard.share.groups.get(group_id)
+            found = {} if group is None else group.tracked.only(self._shards.topics.image.by_id).initialized
+            return Outcome(state_changes.keys_of(group_id, found), saw=(group_id,))
+
+        return await self._step(group_id, keys)
+
+    async def summaries(self, keys: Collection[SharePartitionKey]) -> Results:
+        return await self._call(dict.fromkeys(keys, ReadSummary()))
+
+    async def alter_offsets(self, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Results:
+        """Sets start offsets of an empty group, which forgets all deliveries there. It creates an unknown group."""
+        self._check(group_id)
+        async with self._lock(group_id):
+            calls = await self._step(
+                group_id, lambda shard: state_changes.begin_altering(shard.share, group_id, offsets)
+            )
+            results = await self._call(calls)
+            if done := [key for key, result in results.items() if not result.error]:
+                await self._step(group_id, lambda shard: state_changes.end_initializing(shard.share, group_id, done))
+            return results
+
+    async def delete_offsets(self, group_id: str, topic_ids: Collection[Uuid]) -> dict[Uuid, StateResult]:
+        """Returns a result for each of the topics that the group knows."""
+        self._check(group_id)
+        async with self._lock(group_id):
+            return await self._delete_state(group_id, topic_ids)
+
+    async def delete_group(self, group_id: str) -> list[DeleteGroupsResponse.DeletableGroupResult]:
+        try:
+            async with self._lock(group_id):
+                for result in (await self._delete_state(group_id, None)).values():
+                    if result.error:
+                        raise ApiError(result.error)
+                return await self._step(group_id, lambda shard: shard.delete_groups([group_id]))
+        except ApiError as error:
+            return [DeleteGroupsResponse.DeletableGroupResult(group_id=group_id, error_code=error.code)]
+
+    async def _delete_state(self, group_id: str, topic_ids: Collection[Uuid] | None) -> dict[Uuid, StateResult]:
+        calls = await self._step(group_id, lambda shard: state_changes.begin_deleting(shard.share, group_id, topic_ids))
+        results = {key.topic_id: StateResult() for key in calls} | _failures(await self._call(calls))
+        done = [topic_id for topic_id, result in results.items() if not result.error]
+        await self._step(group_id, lambda shard: state_changes.end_deleting(shard.share, group_id, done))
+        return results
+
+    # ---- the ways to both coordinators
+
+    def _check(self, group_id: str) -> None:
+        if refusal := self._shards.refusal(group_id):
+            raise ApiError(refusal)
+
+    def _lock(self, group_id: str) -> asyncio.Lock:
+        return self._locks.setdefault(group_id, asyncio.Lock())
+
+    async def _step(self, group_id: str, step: Callable[[GroupShard], Outcome[T]]) -> T:
+        if not self._shards.is_active:
+            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+
+        def operation(shard: GroupShard, now_ms: int) -> Outcome[T | ApiError]:
+            try:
+                outcome = step(shard)
+            except ApiError as error:
+                return Outcome(error, saw=(group_id,))
+            return Outcome(outcome.reply, outcome.records, saw=(group_id,))
+
+        answer: Answer[T | ApiError] = self._shards.perform(group_id, "share-group-state", operation, ApiError)
+        reply: T | ApiError = await answer if isinstance(answer, asyncio.Future) else answer
+        if isinstance(reply, ApiError):
+            raise reply
+        return reply
+
+    async def _call(self, calls: Calls) -> Results:
+        """All calls wait at the same time, so that a coordinator that is away costs its time only once."""
+        futures: dict[SharePartitionKey, asyncio.Future[StateResult]] = {}
+        for some in portions(calls, CALLS_AT_ONCE):
+            futures |= {key: self._shards.call_share_coordinator(key, calls[key]) for key in some}
+            await asyncio.sleep(0)
+        return {key: await future for key, future in futures.items()}
+
+
+def _failures(results: Results) -> dict[Uuid, StateResult]:
+    return {key.topic_id: result for key, result in results.items() if result.error}
+
+
+def _mistake(request: ShareGroupHeartbeatRequest) -> str | None:
+    if not 0 < len(request.member_id) <= MEMBER_ID_LENGTH_MAX:
+        return f"MemberId must have 1 to {MEMBER_ID_LENGTH_MAX} characters."
+    for name, text in (("MemberId", request.member_id), ("GroupId", request.group_id), ("RackId", request.rack_id)):
+        if text is not None and not text.strip():
+            return f"{name} can't be empty."
+    if request.member_epoch < LEAVING_EPOCH:
+        return "MemberEpoch is invalid."
+    if request.member_epoch == JOINING_EPOCH and not request.subscribed_topic_names:
+        return "SubscribedTopicNames must be set in first request."
+    return None
+
+
+def _refused(error: ApiError) -> Heard:
+    return Heard(ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or error.code.message))

@@ -1,0 +1,91 @@
+"""The steps on a shard before and after a share group calls the share coordinator.
+
+The step before records the intention and returns the calls. The step after records which of them have succeeded.
+Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetadataManager.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import TypeAlias, TypeVar
+
+from broker.coordinator.groups.modern.assignments import Partitions, united, without
+from broker.coordinator.groups.share import records
+from broker.coordinator.groups.share.share_group import ShareGroup
+from broker.coordinator.groups.share.share_groups import ShareGroups
+from broker.coordinator.groups.share.tracked import Tracked
+from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.share_state.values import NO_START_OFFSET, Call, Delete, Initialize, SharePartitionKey
+from broker.metadata.image import TopicsImage
+from protocol.ids import Uuid
+
+T = TypeVar("T")
+
+Calls: TypeAlias = Mapping[SharePartitionKey, Call]
+
+
+def lacks_state(tracked: Tracked, names: Iterable[str], image: TopicsImage) -> bool:
+    topics = (image.by_name[name] for name in names if name in image.by_name)
+    return any(len(tracked.initialized.get(topic.id, ())) < len(topic.partitions) for topic in topics)
+
+
+def begin_initializing(groups: ShareGroups, group_id: str) -> Outcome[Calls]:
+    """Returns a call for each partition that may lack its state. After a load these are all partitions."""
+    group, image = groups.group(group_id), groups.topics.image
+    initialized = group.tracked.only(image.by_id).initialized
+    subscribed = {topic_id: frozenset(image.by_id[topic_id].partitions) for topic_id in groups.topics.ids(group.topics)}
+    missing = without(subscribed, initialized)
+    calls = dict.fromkeys(
+        keys_of(group_id, {} if group.is_verified else initialized), Initialize(group.epoch, NO_START_OFFSET)
+    )
+    for key in keys_of(group_id, missing):
+        # A partition that was added to a known topic is read from its beginning, so that no record is skipped.
+        calls[key] = Initialize(group.epoch, 0 if key.topic_id in initialized else NO_START_OFFSET)
+    return _recorded(groups, group, group.tracked.before_initializing(missing), calls)
+
+
+def begin_altering(groups: ShareGroups, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Outcome[Calls]:
+    group = groups.group(group_id, may_create=True)
+    group.check_empty()
+    calls = {key: Initialize(group.epoch, offset) for key, offset in offsets.items()}
+    return _recorded(groups, group, group.tracked.before_initializing(partitions_in(offsets)), calls)
+
+
+def end_initializing(
+    groups: ShareGroups, group_id: str, done: Iterable[SharePartitionKey], *, is_verified: bool = False
+) -> Outcome[None]:
+    group = groups.group(group_id)
+    group.is_verified |= is_verified
+    return _recorded(groups, group, group.tracked.after_initializing(partitions_in(done)), None)
+
+
+def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> Outcome[Calls]:
+    """Returns the calls for those of the topics that the group knows. None stands for all topics."""
+    group, by_id = groups.group(group_id), groups.topics.image.by_id
+    group.check_empty()
+    tracked = group.tracked.only(by_id)
+    deleted = tracked.topic_ids if topic_ids is None else tracked.topic_ids.intersection(topic_ids)
+    keys = keys_of(group_id, {topic_id: frozenset(by_id[topic_id].partitions) for topic_id in deleted})
+    return _recorded(groups, group, tracked.before_deleting(deleted), dict.fromkeys(keys, Delete()))
+
+
+def end_deleting(groups: ShareGroups, group_id: str, done: Iterable[Uuid]) -> Outcome[None]:
+    group = groups.group(group_id)
+    return _recorded(groups, group, group.tracked.after_deleting(done), None)
+
+
+def keys_of(group_id: str, partitions: Partitions) -> list[SharePartitionKey]:
+    return [
+        SharePartitionKey(group_id, topic_id, index)
+        for topic_id in sorted(partitions)
+        for index in sorted(partitions[topic_id])
+    ]
+
+
+def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
+    return united({key.topic_id: frozenset((key.partition,))} for key in keys)
+
+
+def _recorded(groups: ShareGroups, group: ShareGroup, tracked: Tracked, reply: T) -> Outcome[T]:
+    new = () if tracked == group.tracked else (records.tracked_record(group.group_id, tracked, groups.topics.image),)
+    return Outcome(reply, new, saw=(group.group_id,))
