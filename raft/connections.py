@@ -55,6 +55,9 @@ class Connections:
         """How often each node has refused in a row. This outlasts a change of state."""
         self._last_correlation_id = 0
 
+    def set_bootstrap_servers(self, servers: Sequence[Node]) -> None:
+        self._bootstrap_servers = list(servers)
+
     def on_sent(self, node: Node, now_ms: float) -> int:
         """Take note of a request, and return the correlation id that it is to carry."""
         self._last_correlation_id += 1

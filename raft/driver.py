@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from protocol.errors import ApiError, ErrorCode
@@ -25,6 +25,7 @@ from protocol.messages.fetch_snapshot import FetchSnapshotResponse
 from protocol.metadata.log import NoOpRecord
 from protocol.records.batch import RecordBatch
 from protocol.schema import Message, UnsupportedVersionError
+from raft.addresses import AddressBook
 from raft.candidate import Candidate, Prospective
 from raft.connections import INFINITY, Random
 from raft.events import (
@@ -35,6 +36,7 @@ from raft.events import (
     AppendSnapshot,
     BatchAppended,
     BeginSnapshot,
+    BootstrapServersChanged,
     ChangeLeader,
     CompleteShutdown,
     DeleteBefore,
@@ -61,6 +63,7 @@ from raft.events import (
     SyncLog,
     TimePassed,
     TruncateLog,
+    VotersLost,
 )
 from raft.follower import Follower
 from raft.leader import Leader
@@ -80,7 +83,7 @@ from raft.snapshots import (
 )
 from raft.syncing import Executor, LogSyncer
 from raft.troubles import Troubles
-from raft.voters import Node, VoterSet
+from raft.voters import Address, Node, ReplicaKey, VoterSet
 
 log = logging.getLogger(__name__)
 
@@ -145,6 +148,7 @@ class RaftDriver:
         self._on_fault = on_fault
         self._transport: Transport = transport or NoTransport()
         self._troubles = troubles
+        self._addresses = AddressBook()
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
         self._is_performing = False
@@ -255,6 +259,10 @@ class RaftDriver:
     # ---- what is known
 
     @property
+    def is_started(self) -> bool:
+        return self._quorum is not None
+
+    @property
     def node_id(self) -> int:
         return self.config.node_id
 
@@ -290,7 +298,8 @@ class RaftDriver:
         leadership = self._quorum.leadership(listener_name)
         if leadership.leader_id < 0 or leadership.address is None:
             return None
-        return Node(leadership.leader_id, *leadership.address)
+        leader = Node(leadership.leader_id, *leadership.address)
+        return self._addresses.resolve(leader) if listener_name == self.config.listener_name else leader
 
     @property
     def is_leader(self) -> bool:
@@ -382,6 +391,16 @@ class RaftDriver:
     def resign(self, epoch: int) -> None:
         """Give up leadership of the epoch, if it is still ours."""
         self._step(ResignRequested(epoch))
+
+    def use_addresses(self, addresses: Mapping[int, Address]) -> None:
+        """Try these addresses of other members before the voter set's, and look for the leader there."""
+        self._addresses.replace(addresses)
+        if addresses:
+            self._step(BootstrapServersChanged(tuple(addresses.values())))
+
+    def go_on_without(self, lost: Iterable[ReplicaKey]) -> None:
+        """Become the only voter, if `lost` are all the others. The caller must know that their disks are gone."""
+        self._step(VotersLost(frozenset(lost)))
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
         """Finalise the level of kraft.version; from 1 on voters can change. Raises ApiError."""
@@ -638,8 +657,9 @@ class RaftDriver:
         error = ErrorCode.NONE
         response: Message | None = None
         is_refused = False
+        target = self._addresses.resolve(effect.node)
         try:
-            response = await self._transport.send(effect.node, effect.message)
+            response = await self._transport.send(target, effect.message)
         except UnsupportedVersionError:
             error = ErrorCode.UNSUPPORTED_VERSION
         except ApiError as failure:
@@ -647,6 +667,7 @@ class RaftDriver:
         except OSError as failure:  # a TimeoutError is one
             error = ErrorCode.NETWORK_EXCEPTION
             is_refused = isinstance(failure, ConnectionRefusedError)
+            self._addresses.on_failure(target)
         self._step(ResponseArrived(effect.correlation_id, effect.node, response, error, is_refused))
 
     def _send_records(self, effect: SendRecords) -> None:

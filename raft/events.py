@@ -143,6 +143,18 @@ class KRaftVersionRequested(msgspec.Struct, frozen=True):
     validate_only: bool
 
 
+class BootstrapServersChanged(msgspec.Struct, frozen=True):
+    """These addresses take the place of `controller.quorum.bootstrap.servers`."""
+
+    servers: tuple[Address, ...]
+
+
+class VotersLost(msgspec.Struct, frozen=True):
+    """The disks of these voters are gone for good. The sender vouches for that: Raft cannot know it."""
+
+    keys: frozenset[ReplicaKey]
+
+
 class ShutdownRequested(msgspec.Struct, frozen=True):
     timeout_ms: float
 
@@ -158,6 +170,8 @@ Event: TypeAlias = (
     | LogCleaned
     | ResignRequested
     | KRaftVersionRequested
+    | BootstrapServersChanged
+    | VotersLost
     | ShutdownRequested
 )
 

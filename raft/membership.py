@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.errors import ErrorCode
 from protocol.exchange import first_request
@@ -22,8 +22,9 @@ from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRa
 from protocol.messages.update_raft_voter import UpdateRaftVoterRequest, UpdateRaftVoterResponse
 from protocol.schema import Message
 from raft import checks, rpc
+from raft.candidate import Candidate
 from raft.connections import INFINITY
-from raft.events import KRaftVersionRequested, RequestArrived, ResponseArrived
+from raft.events import KRaftVersionRequested, RequestArrived, ResponseArrived, VotersLost
 from raft.follower import Follower
 from raft.leader import Leader, PendingAddVoter, PendingRemoveVoter, ReplicaProgress
 from raft.records import kraft_version_record, voters_record
@@ -34,6 +35,9 @@ if TYPE_CHECKING:
     from raft.quorum import Quorum
 
 log = logging.getLogger(__name__)
+
+EPOCH_LEAP: Final = 1000
+"""The last voter begins so far above its own epoch, and so above those that the lost voters reached without it."""
 
 
 # ---- DescribeQuorum
@@ -448,6 +452,31 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
         return True
     log.warning("the leader refused a change of the voters: %s", error.name)
     return False
+
+
+# ---- the last voter
+
+
+def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
+    """Go on as the only voter, if all others are lost. No election could ever end otherwise. Records that only the lost
+    voters had are gone with them. Kafka has no counterpart, so each record here removes one voter, as its own do."""
+    voters = quorum.membership.voters
+    others = [key for key in voters.keys if key.id != quorum.config.node_id]
+    is_busy = quorum.is_leader or quorum.installing or quorum.is_shutting_down
+    if is_busy or not quorum.is_voter or not others or event.keys != set(others):
+        return
+    quorum.transition_to_unattached(quorum.epoch + EPOCH_LEAP)
+    quorum.transition_to_prospective()
+    quorum.transition_to_candidate()
+    candidate = quorum.state
+    assert isinstance(candidate, Candidate)
+    for key in others:
+        candidate.election.record(key.id, True)
+    quorum.advance_nominee(candidate)
+    for key in others:
+        remaining = quorum.membership.voters.remove(key)
+        assert remaining is not None
+        quorum.append_control([voters_record(remaining)])
 
 
 # ---- kraft.version

@@ -35,6 +35,7 @@ from raft.events import (
     AdvanceHighWatermark,
     AppendAsLeader,
     BatchAppended,
+    BootstrapServersChanged,
     ChangeLeader,
     CompleteShutdown,
     DeleteBefore,
@@ -58,6 +59,7 @@ from raft.events import (
     SyncLog,
     TimePassed,
     TruncateLog,
+    VotersLost,
 )
 from raft.follower import Follower, Unattached
 from raft.leader import Leader, Resigned, initial_progress
@@ -67,7 +69,7 @@ from raft.quorum_state import ElectionState
 from raft.records import ControlRecord, control_batch, leader_change_records
 from raft.rpc import Leadership
 from raft.troubles import Troubles
-from raft.voters import Endpoints, Membership, Node, ReplicaKey
+from raft.voters import Address, Endpoints, Membership, Node, ReplicaKey
 
 log = logging.getLogger(__name__)
 
@@ -88,6 +90,10 @@ _FIRST_BOOTSTRAP_ID: Final = -2
 TURNS: Final = 5  # so many voters may stand early, one after the other, within an election timeout
 TOLD_AGAIN_MS: Final = 60_000
 EARLY_TRIES_MAX: Final = 10  # in an epoch; each refused connection counts as one
+
+
+def _numbered(servers: Sequence[Address]) -> list[Node]:
+    return [Node(_FIRST_BOOTSTRAP_ID - index, *address) for index, address in enumerate(servers)]
 
 
 class Quorum:
@@ -136,10 +142,7 @@ class Quorum:
 
     def _bootstrap_nodes(self) -> Sequence[Node]:
         if self.config.bootstrap_servers:
-            return [
-                Node(_FIRST_BOOTSTRAP_ID - index, address.host, address.port)
-                for index, address in enumerate(self.config.bootstrap_servers)
-            ]
+            return _numbered(self.config.bootstrap_servers)
         nodes = (self.membership.static_voters.node(voter, self.config.listener_name) for voter in self._static_peers())
         return [node for node in nodes if node is not None]
 
@@ -261,6 +264,10 @@ class Quorum:
                     self.state.is_resign_requested = True
             case KRaftVersionRequested():
                 self.upgrade_error = membership.on_kraft_version_requested(self, event)
+            case BootstrapServersChanged():
+                self.connections.set_bootstrap_servers(_numbered(event.servers))
+            case VotersLost():
+                membership.on_voters_lost(self, event)
             case ShutdownRequested():
                 self._shutdown_at_ms = now.ms + event.timeout_ms
         return self._finish()

@@ -1,0 +1,35 @@
+"""Addresses of members that come from outside the log, and are tried before those of the voter set.
+
+A voter announces a new address with UpdateRaftVoter, which needs an elected leader. If all voters come back with new
+addresses at once, they can only elect one by addresses from elsewhere. Apache Kafka has no counterpart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from raft.voters import Address, Node
+
+
+class AddressBook:
+    """Either address of a member may be out of date. After a failure the other one gets the next request."""
+
+    def __init__(self) -> None:
+        self._addresses: Mapping[int, Address] = {}
+        self._failed: set[int] = set()
+
+    def replace(self, addresses: Mapping[int, Address]) -> None:
+        self._failed = {each for each in self._failed if addresses.get(each) == self._addresses.get(each)}
+        self._addresses = dict(addresses)
+
+    def resolve(self, node: Node) -> Node:
+        """Return the node with the address to try now."""
+        address = self._addresses.get(node.id)
+        return node if address is None or node.id in self._failed else Node(node.id, *address)
+
+    def on_failure(self, tried: Node) -> None:
+        address = self._addresses.get(tried.id)
+        if address == (tried.host, tried.port) and tried.id not in self._failed:
+            self._failed.add(tried.id)
+        else:
+            self._failed.discard(tried.id)
