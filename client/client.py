@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, TypeVar
 from client.addresses import Address
 from client.connection import Connection
 from client.credentials.errors import AuthenticationError, LoginError
+from client.detours import way_to
 from client.errors import (
     ClientError,
     LoginRefused,
@@ -319,7 +320,9 @@ class Client:
             setup_s = min(setup_s, FIRST_SETUP_S * 2 ** self._failures[address])
         until = min(self._due(), self._clock() + setup_s)
         try:
-            connection = Connection(address, self._settings.client_id, self._clock, until, self._settings.security)
+            connection = Connection(
+                way_to(address), self._settings.client_id, self._clock, until, self._settings.security
+            )
         except OSError:
             self._failures[address] += 1
             raise

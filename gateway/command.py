@@ -19,6 +19,8 @@ from config.variables import properties_in
 from gateway.apis import api_of, listening_with
 from gateway.http.server import listen, serve
 
+ZOOKEEPER_S: Final = 120.0
+"""Brokers that start at the same time have so long to show in ZooKeeper."""
 _LISTENER: Final = re.compile(r"(https?)://\[?([^/\[\]]*?)\]?:([0-9]{1,5})/?", re.IGNORECASE)
 
 
@@ -58,8 +60,10 @@ def properties_of(api: Api, options: argparse.Namespace, environ: Mapping[str, s
     written = properties.get(api.bootstrap_key) or properties.get("bootstrap.servers")
     if not written and not options.bootstrap_server:
         for key in ("kafkastore.connection.url", "zookeeper.connect"):
-            if key in properties and BOOTSTRAP not in environ:
-                raise ClientError(f"{key} names ZooKeeper: set {api.bootstrap_key} to the addresses of brokers")
+            if key in properties and BOOTSTRAP not in environ and not written:
+                from client.zookeeper import brokers_in  # slow to import
+
+                written = brokers_in(properties[key], ZOOKEEPER_S).servers
     bootstrap = options.bootstrap_server or written or bootstrap_of(options)
     client = java_options({VARIABLE: environ.get(api.java_variable, "")})
     if options.command_config is not None:

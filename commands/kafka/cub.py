@@ -39,7 +39,7 @@ def _parser() -> argparse.ArgumentParser:
     kafka.add_argument("expected_brokers", type=int, help="how many brokers there must be")
     kafka.add_argument("timeout", type=int, help="how many seconds to wait at most")
     kafka.add_argument("-b", "--bootstrap_broker_list", metavar="HOST:PORT,...", help="addresses of brokers")
-    kafka.add_argument("-z", "--zookeeper_connect", metavar="HOST:PORT", help="is answered with -b")
+    kafka.add_argument("-z", "--zookeeper_connect", metavar="HOST:PORT", help="a ZooKeeper that knows the brokers")
     kafka.add_argument("-c", "--config", metavar="FILE", help="a file of properties for the client")
     kafka.add_argument("-s", "--security_protocol", metavar="NAME", help="PLAINTEXT or SSL")
     zookeeper = commands.add_parser("zk-ready", help="wait for a ZooKeeper, which Barnabas does not need")
@@ -49,9 +49,13 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _kafka_ready(options: argparse.Namespace) -> int:
+    if options.zookeeper_connect and not options.bootstrap_broker_list:
+        from client.zookeeper import brokers_in  # slow to import
+
+        brokers_in(options.zookeeper_connect, options.timeout, options.expected_brokers)
+        return 0
     if not options.bootstrap_broker_list:
-        asked = "--zookeeper_connect: there is no ZooKeeper to ask. " if options.zookeeper_connect else ""
-        raise UsageError(f"cub kafka-ready: {asked}Give the address of a broker: -b HOST:9092")
+        raise UsageError("cub kafka-ready: Give the address of a broker: -b HOST:9092")
     properties = client_properties(options.config, servers=options.bootstrap_broker_list) if options.config else {}
     if options.security_protocol:
         properties["security.protocol"] = options.security_protocol

@@ -37,7 +37,7 @@ class Option(NamedTuple):
 BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "addresses of brokers", Takes.TEXT, "HOST:PORT,...")
 COMMAND_CONFIG: Final = Option("command-config", "a file of properties for the client", Takes.TEXT, "FILE")
 
-_ZOOKEEPER: Final = "there is no ZooKeeper to ask, nor has Apache Kafka any since 4.0. Use --bootstrap-server HOST:9092"
+_ZOOKEEPER: Final = "this command line cannot go by way of ZooKeeper. Use --bootstrap-server HOST:9092 alone"
 
 
 class Parsed:

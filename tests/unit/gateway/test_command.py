@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from client.addresses import Address
 from client.errors import ClientError
+from client.zookeeper import Brokers
 from commands.clusters.main import parsed, parser_of
 from config.services import APIS, REGISTRY
 from gateway.apis import has_logins
@@ -50,10 +52,11 @@ def test_the_file_of_a_client_is_the_login_of_a_service(tmp_path: Path) -> None:
     }
 
 
-def test_zookeeper_in_place_of_brokers_names_the_remedy() -> None:
+def test_a_zookeeper_is_asked_for_the_brokers(monkeypatch: pytest.MonkeyPatch) -> None:
+    known = {"zookeeper:2181": Brokers([Address("one", 1), Address("two", 2)], {})}
+    monkeypatch.setattr("client.zookeeper.brokers_in", lambda address, _: known[address])
     environ = {"SCHEMA_REGISTRY_KAFKASTORE_CONNECTION_URL": "zookeeper:2181"}
-    with pytest.raises(ClientError, match=f"names ZooKeeper: set {BOOTSTRAP}"):
-        properties("registry", environ)
+    assert properties("registry", environ)[BOOTSTRAP] == "one:1,two:2"
     assert properties("registry -b kafka:1", environ)[BOOTSTRAP] == "kafka:1"
 
 

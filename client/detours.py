@@ -1,0 +1,29 @@
+"""Other ways to brokers whose advertised addresses do not work from here.
+
+Tools with `--zookeeper` never had to reach a broker, so their files may advertise `localhost` to another container.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Final
+
+from client.addresses import Address
+
+_DETOURS: Final[ContextVar[Mapping[Address, Address] | None]] = ContextVar("detours", default=None)
+
+
+@contextmanager
+def taking(detours: Mapping[Address, Address]) -> Iterator[None]:
+    """Has clients of this thread connect to the value in place of each key, within the block."""
+    token = _DETOURS.set(detours)
+    try:
+        yield
+    finally:
+        _DETOURS.reset(token)
+
+
+def way_to(address: Address) -> Address:
+    return (_DETOURS.get() or {}).get(address, address)

@@ -1,0 +1,30 @@
+"""`--zookeeper HOST:PORT` of Kafka's tools before 3.0. The commands find the brokers there, and ask these."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from client.detours import taking
+
+_COMMANDS: Final = ("kafka-topics", "kafka-configs", "kafka-console-consumer", "kafka-consumer-groups")
+
+
+@contextmanager
+def without_zookeeper(name: str, arguments: Sequence[str]) -> Iterator[Sequence[str]]:
+    """Yields the arguments with `--bootstrap-server` in place of that option. Raises ClientError."""
+    options = [word.partition("=")[0].lstrip("-") if word.startswith("-") else "" for word in arguments]
+    if name not in _COMMANDS or "zookeeper" not in options or "bootstrap-server" in options:
+        yield arguments
+        return
+    from client.zookeeper import brokers_in  # slow to import
+
+    at = options.index("zookeeper")
+    address, rest = arguments[at].partition("=")[2], list(arguments[at + 1 :])
+    if not address and not rest:
+        yield arguments
+        return
+    brokers = brokers_in(address or rest.pop(0))
+    with taking(brokers.detours):
+        yield [*arguments[:at], "--bootstrap-server", brokers.servers, *rest]
