@@ -17,12 +17,12 @@ RUN python3 -c 'import tomllib; hooks = tomllib.load(open("/src/pyproject.toml",
 print(*hooks["custom"]["dependencies"], sep="\n")' > /requirements.txt \
     && python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location -r /requirements.txt
 COPY . /src
-RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location '/src[client]'
+RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location '/src[client,zookeeper]'
 
 FROM ${PYTHON_IMAGE}
-# What health checks of compose files call.
+# Health checks and HOSTNAME_COMMAND of compose files call these.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends curl netcat-openbsd procps \
+    && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 # Group 0 may write wherever the node does, for clusters that give every container a user of its own.
 RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash barnabas \

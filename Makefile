@@ -12,7 +12,7 @@ PACKAGES := barnabas broker client commands config fsck gateway protocol raft sc
 
 .PHONY: help setup run cluster check format test long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: bench-groups directories zookeeper pythons fuzz
+.PHONY: bench-groups directories zookeeper discovery pythons fuzz
 
 help:
 	@echo "make run          a node on 127.0.0.1:9092, data in ./data; installs into .venv what that needs, and no more"
@@ -51,6 +51,8 @@ help:
 	@echo "make kerberos     log in with tickets of a KDC of its own (needs MIT Kerberos with its headers, and Java)"
 	@echo "make zookeeper    take clusters of Apache Kafka out of ZooKeeper, and give them back (needs Java and Maven; ten"
 	@echo "                  minutes)"
+	@echo "make discovery    nodes that find one another in ZooKeeper, with lost disks and sessions (needs Java and Maven; ten"
+	@echo "                  minutes). DOUBLE_STARTS=10 for fewer races"
 	@echo "make bridge       Kafka's tools of 2.8 and a client like CMAK, by way of ZooKeeper (needs Java and Maven; a minute)"
 	@echo "make docs         write what is generated: pages in docs/ and tests/, config/attributes.py"
 	@echo "make wheel        a wheel in dist/, for this machine"
@@ -176,6 +178,9 @@ kerberos: setup
 zookeeper: setup
 	$(BIN)/pip install --quiet -e '.[zookeeper]'
 	$(BIN)/pytest -n 0 $(addprefix tests/zookeeper/,test_first_start.py killed.py logins.py migrations.py)
+
+discovery: setup
+	$(BIN)/pytest -n 0 tests/zookeeper/discovery.py
 
 bridge: setup
 	$(BIN)/pytest -n 0 tests/bridge/bridges.py

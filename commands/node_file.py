@@ -52,11 +52,11 @@ class Controller(NamedTuple):
 
 
 class NodeFile:
-    def __init__(self, file: str) -> None:
-        """Raises ClientError if no node could start with the file."""
+    def __init__(self, file: str, config: NodeConfig | None = None) -> None:
+        """`config` is that of the file, if the caller has it. Raises ClientError if no node could start with it."""
         self._file = file
         try:
-            self._config: NodeConfig = load_node_config(Path(file), is_for_serving=False).config
+            self._config: NodeConfig = config or load_node_config(Path(file), is_for_serving=False).config
         except ConfigError as error:
             raise ClientError(f"{file}: {error}") from error
 

@@ -28,7 +28,7 @@ _ASSIGNMENT = re.compile(r"(?:-\w+\s+)*[\"']?([A-Za-z][\w.-]*)\s*=")
 def about_unknown_key(name: str, value: str, source: str) -> str:
     """Returns a warning about a key that nobody knows. `source` is put behind the name, and says where it stands."""
     if zookeeper_keys([name]):
-        return f"{name}{source} has no effect: there is no ZooKeeper, as in Apache Kafka since 4.0"
+        return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
     similar = similar_key(_assigned(name, value) or name)
     return f"unknown key {name}{source}" + (f"; did you mean {similar}?" if similar else "")
 

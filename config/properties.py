@@ -7,7 +7,7 @@ Everything that is wrong is reported at once, before anything is opened.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,14 +26,24 @@ from config.keys import BROKER_KEYS
 from config.mistakes import about_unknown_key, about_value, hints, joined_folders, misspelt_folders
 from config.node_config import METRICS_PORT, NodeConfig
 from config.property_file import FileProperty, read_properties
-from config.single_node import COMPLETED_KEYS, single_node_settings
-from config.variables import LONE_NODE, SOURCE, Setting, listeners_for, read_environment, refuse_zookeeper
-from config.zookeeper import MIGRATED_METADATA, zookeeper_keys
+from config.single_node import COMPLETED_KEYS, DATA_DIRECTORY, single_node_settings
+from config.variables import LONE_NODE, SOURCE, Setting, listeners_for, read_environment, zookeeper_settings
+from config.zookeeper import CONNECT, MIGRATED_METADATA, ONLY_FOR_SERVE, zookeeper_keys
 
 
 class Loaded(NamedTuple):
     config: NodeConfig
     warnings: list[str]
+
+
+class UsesZooKeeper(ConfigError):
+    """The settings are those of a broker with ZooKeeper. They lack roles and quorum until the node has asked there."""
+
+    def __init__(self, given: Mapping[str, str], load: Callable[[Mapping[str, str]], Loaded]) -> None:
+        """`load` takes the complete settings in place of `given`, and raises ConfigError."""
+        super().__init__(ONLY_FOR_SERVE)
+        self.given = given
+        self.load = load
 
 
 def load_node_config(
@@ -66,14 +76,20 @@ def load_node_config(
         if environ is not None and environ.get(LONE_NODE):
             settings.leave_zookeeper_out()
             file = None
-        elif file is None and environ is not None:
-            refuse_zookeeper(environ)
+        elif settings.add_zookeeper(environ or {}, has_file=file is not None):
+            settings.check_file()
+            ignored = frozenset(insecure_ignore)
+            raise UsesZooKeeper(settings.texts, lambda texts: _load(settings, texts, ignored, is_for_serving))
     if file is None:
         settings.add_single_node()
     settings.check_file()
     settings.add_derived(derived)
+    return _load(settings, settings.texts, frozenset(insecure_ignore), is_for_serving)
+
+
+def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str], is_for_serving: bool) -> Loaded:
     try:
-        config = NodeConfig(settings.texts, settings.sources, frozenset(insecure_ignore))
+        config = NodeConfig(texts, {key: settings.sources.get(key, BUILT_IN) for key in texts}, ignored)
         problems = relation_problems(config) + misspelt_folders(config) + joined_folders(config)
         if problems:
             raise ConfigError("\n".join(problems))
@@ -145,6 +161,21 @@ class _Settings:
     def leave_zookeeper_out(self) -> None:
         for key in zookeeper_keys(self.texts):
             del self.texts[key]
+
+    def add_zookeeper(self, environ: Mapping[str, str], *, has_file: bool) -> bool:
+        """Returns whether the settings name a ZooKeeper. Only then do its variables count."""
+        found = {
+            key: each for key, each in zookeeper_settings(environ).items() if self.sources.get(key) != "--override"
+        }
+        if not (found[CONNECT].value if CONNECT in found else self.texts.get(CONNECT, "")).strip():
+            return False
+        for key, (value, source) in found.items():
+            self._set(key, value, source)
+        place = {} if "log.dir" in self.texts else {"log.dirs": DATA_DIRECTORY}
+        for key, value in ({} if has_file else {**self._defaults, **place}).items():
+            if key not in self.texts:
+                self._set(key, value, BUILT_IN)
+        return True
 
     def add_single_node(self) -> None:
         for key, value in {**self._defaults, **single_node_settings(self.texts)}.items():

@@ -67,7 +67,7 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
     address = controllers[0].partition("://")[2] if controllers else "127.0.0.1:0"
     host, _, port = address.rpartition(":")
     return {
-        **_listener_settings(given, written, names),
+        **listener_settings(given, written, names),
         "node.id": given.get("broker.id", "1"),
         "process.roles": "broker,controller",
         "controller.listener.names": ",".join(names),
@@ -78,7 +78,7 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
+def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
     """Returns what listeners of other names than PLAINTEXT need and the user has no reason to know of.
 
     That is a protocol for the controller's, and a listener for brokers to talk over. What is wrong with such listeners
@@ -129,10 +129,10 @@ def is_own_host(host: str) -> bool:
         address = ipaddress.ip_address(host)
     except ValueError:
         return False
-    return address.is_loopback or address.is_unspecified or _has_address(address)
+    return address.is_loopback or address.is_unspecified or has_address(address)
 
 
-def _has_address(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
+def has_address(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
     """Tells whether the address is this machine's. The system lets a socket have no other."""
     try:
         with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM) as probe:

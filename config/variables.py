@@ -15,10 +15,8 @@ from typing import NamedTuple
 
 from config.authorizer import ALLOW_EVERYONE, SUPER_USERS
 from config.checks import find_key
-from config.definition import ConfigError
 from config.java_options import VARIABLE, java_options
 from config.node_config import NodeConfig
-from config.zookeeper import why_no_zookeeper_variable
 
 ENVIRONMENT_PREFIX = "KAFKA_"
 BITNAMI_PREFIX = "KAFKA_CFG_"
@@ -65,9 +63,11 @@ _WITHOUT_MEANING = re.compile(
     r"(CONFLUENT|GC|HEAP|JMX|JVM|LOG4J|REST|TLS|TOOLS_LOG4J|ZOOKEEPER)_.*"
     r"|(CERTIFICATE|CLIENT|CONTROLLER|INTER_BROKER)_(USERS?|PASSWORDS?)"
     r"|BASE_DIR|CONF_DIR|CONF_FILE|DATA_DIR|DATA_DIRS|DEBUG|ENABLE_KRAFT|HOME|KRAFT_BOOTSTRAP_SCRAM_USERS"
-    r"|MODE|OPTS|SKIP_KRAFT_STORAGE_INIT|VERSION|VOLUME_DIR"
+    r"|MODE|OPTS|RESERVED_BROKER_MAX_ID|SKIP_KRAFT_STORAGE_INIT|VERSION|VOLUME_DIR"
     r")"
 )
+
+_WITH_ZOOKEEPER = re.compile(r"KAFKA_(CFG_)?(ZOOKEEPER_.*|PORT|RESERVED_BROKER_MAX_ID)")
 
 # About the Java process of a registry or a REST proxy, or for its clients.
 _OF_JAVA = re.compile(r"(CUB|HEAP|JMX|JVM|LOG4J|TOOLS_LOG4J)_.*|OPTS|URL")
@@ -125,14 +125,13 @@ def read_environment(environ: Mapping[str, str]) -> FromEnvironment:
     return FromEnvironment(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
 
 
-def refuse_zookeeper(environ: Mapping[str, str]) -> None:
-    """Raises ConfigError where the variables describe a node of a ZooKeeper cluster.
-
-    Else it would be a cluster by itself without having been asked, and get its share of the records."""
-    for prefix in (ENVIRONMENT_PREFIX, BITNAMI_PREFIX):
-        name = f"{prefix}ZOOKEEPER_CONNECT"
-        if environ.get(name, "").strip():
-            raise ConfigError(why_no_zookeeper_variable(prefix))
+def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
+    """Returns the keys of the variables that only count for a broker with ZooKeeper."""
+    return {
+        key_of_variable(name): Setting(environ[name], f"{SOURCE} {name}")
+        for name in sorted(environ, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name))
+        if _WITH_ZOOKEEPER.fullmatch(name) and environ[name].strip() and not _is_of_a_service(name, environ[name])
+    }
 
 
 def cluster_id(environ: Mapping[str, str]) -> str | None:

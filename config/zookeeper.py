@@ -14,7 +14,13 @@ COMPATIBLE_RELEASE = "barnabas.compatible.release"
 
 MIGRATION = "`barnabas migrate zookeeper` takes over a cluster of Apache Kafka 2.1 to 3.9 (see its --help)"
 
-_GONE = "ZooKeeper mode is gone, as in Apache Kafka since 4.0."
+CONNECT = "zookeeper.connect"
+ONLY_FOR_SERVE = (
+    f"{CONNECT} is set, and process.roles is not: only `barnabas serve` without --processes takes such settings. The "
+    "node then finds its cluster in ZooKeeper, and formats its directories itself. To keep data of Apache Kafka: "
+    f"{MIGRATION}"
+)
+
 _PREFIXES = ("zookeeper.", "zk.")
 # Of Kafka 0.7: "brokerid" became broker.id, and the others are gone.
 _OLDEST = frozenset({"brokerid", "enable.zookeeper", "hostname", "topic.partition.count.map"})
@@ -26,28 +32,10 @@ def zookeeper_keys(names: Iterable[str]) -> list[str]:
 
 
 def why_no_zookeeper(names: Iterable[str]) -> str:
-    """Returns the answer to settings with such keys, `names`, and without process.roles."""
+    """Returns the answer to settings with such keys, `names`, and with neither process.roles nor zookeeper.connect."""
     return (
-        f"{', '.join(names)}: {_GONE} For a new node set, in place of these keys and of broker.id, "
-        "process.roles=broker,controller, node.id=1, controller.listener.names=CONTROLLER, "
-        "listeners=PLAINTEXT://:9092,CONTROLLER://:9093 and "
+        f"{', '.join(names)}: only a broker with ZooKeeper has such keys, and {CONNECT} is not set. Set it, or set in "
+        "place of these keys and of broker.id: process.roles=broker,controller, node.id=1, "
+        "controller.listener.names=CONTROLLER, listeners=PLAINTEXT://:9092,CONTROLLER://:9093 and "
         f"controller.quorum.bootstrap.servers=localhost:9093. To keep data of ZooKeeper mode: {MIGRATION}"
-    )
-
-
-def why_no_zookeeper_variable(prefix: str) -> str:
-    """Returns the same for the environment of a container. `prefix` is how its variables begin."""
-    name = f"{prefix}ZOOKEEPER_CONNECT"
-    return (
-        f"{name}: {_GONE}\n"
-        f"For a single node, leave out {name} and the service that it names; nothing takes their place.\n"
-        f"For several, set for each, in place of {name} and {prefix}BROKER_ID:\n"
-        f"  {prefix}NODE_ID=1 (2, 3, ...)\n"
-        f"  {prefix}PROCESS_ROLES=broker,controller\n"
-        f"  {prefix}CONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093\n"
-        f"  {prefix}CONTROLLER_LISTENER_NAMES=CONTROLLER\n"
-        f"  {prefix}LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093, with the other listeners that you have\n"
-        f"  {prefix}LISTENER_SECURITY_PROTOCOL_MAP, if you have it, with CONTROLLER:PLAINTEXT\n"
-        "  CLUSTER_ID, the same for all (`barnabas random-uuid` makes one)\n"
-        f"To keep data of ZooKeeper mode: {MIGRATION}"
     )

@@ -1,7 +1,7 @@
 #!/bin/sh
 # `docker run IMAGE COMMAND ...`: a command of Barnabas, or any other, as in the images of Apache Kafka.
 set -eu
-if [ "$*" = serve ] && ! env | grep -Eq '^KAFKA_(CFG_)?(PROCESS_ROLES|(ADVERTISED_)?(LISTENERS|HOST_NAME))=.'; then
+if [ "$*" = serve ] && ! env | grep -Eq '^KAFKA_(CFG_)?(PROCESS_ROLES|ZOOKEEPER_CONNECT|(ADVERTISED_)?(LISTENERS|HOST_NAME))=.'; then
     # A node of which nothing is said is to be found from outside its container. Else all is as it was said.
     export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092
 fi

@@ -14,7 +14,8 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final
 
 from broker.cli.process_folders import problem_with_processes, problem_without_processes
@@ -126,7 +127,7 @@ def format_new_directories(
     if formatted:
         if cluster_id:
             _check_cluster(files, formatted, cluster_id)
-        if not (knows_enough and _was_interrupted(files, directories, formatted, config)):
+        if not (knows_enough and was_interrupted(files, directories, formatted, config)):
             logger.info("using the data in %s", ", ".join(formatted))
             return  # The node looks at what is there, and tells what is missing.
         cluster_id = _cluster_of(files, formatted[0])
@@ -140,32 +141,9 @@ def format_new_directories(
         ignore_formatted=bool(formatted),
         standalone=_has_to_be_told_voters(config),
     )
-    for directory in directories:
-        place = missing_mount(files, directory)
-        if place is not None:
-            raise StartupError(
-                f"{directory} would begin with no data on the wrong disk: /etc/fstab has one for {place}, not "
-                f"mounted now. Mount it (`mount {shlex.quote(place)}`), or choose another directory"
-            )
-    try:
-        for directory in directories:
-            data = [] if directory in formatted else _data_in(files, directory)
-            if data:
-                raise StartupError(
-                    f"{directory} is not formatted ({META_PROPERTIES} is missing), and it may hold data "
-                    f"({data[0]}): choose another directory, or format it with `barnabas format -t CLUSTER_ID -c "
-                    "FILE` to use it with this data"
-                )
+    with failures_explained(directories):
+        check_new(files, directories, formatted)
         format_directories(config, options, files, environment.random, environment.clock.wall_ms())
-    except FormatError as error:
-        raise StartupError(str(error)) from error
-    except OSError as error:
-        directory = next((each for each in directories if str(error.filename or "").startswith(each)), directories[0])
-        cure = "choose another directory with --data DIR or log.dirs"
-        if isinstance(error, PermissionError):
-            own = f"install -d -o {os.geteuid()} {shlex.quote(directory)}"
-            cure = f"give this directory to the user of this process, as with `{own}`, or {cure}"
-        raise StartupError(f"no data can be kept in {directory}: {error}; {cure}") from error
     kind = "the new cluster" if is_single_node(config) else "a part of cluster"
     logger.info("formatted %s as %s %s", ", ".join(directories), kind, options.cluster_id)
     if is_single_node(config) and config.is_broker and _lets_in_scram_alone(config):
@@ -178,6 +156,41 @@ def format_new_directories(
             standalone,
             options.cluster_id,
         )
+
+
+def check_new(files: Files, directories: Sequence[str], formatted: Sequence[str]) -> None:
+    """Raises StartupError if a directory lies on the wrong disk, or is not formatted and may hold data."""
+    for directory in directories:
+        place = missing_mount(files, directory)
+        if place is not None:
+            raise StartupError(
+                f"{directory} would begin with no data on the wrong disk: /etc/fstab has one for {place}, not "
+                f"mounted now. Mount it (`mount {shlex.quote(place)}`), or choose another directory"
+            )
+    for directory in directories:
+        data = [] if directory in formatted else _data_in(files, directory)
+        if data:
+            raise StartupError(
+                f"{directory} is not formatted ({META_PROPERTIES} is missing), and it may hold data "
+                f"({data[0]}): choose another directory, or format it with `barnabas format -t CLUSTER_ID -c "
+                "FILE` to use it with this data"
+            )
+
+
+@contextmanager
+def failures_explained(directories: Sequence[str]) -> Iterator[None]:
+    """Turns a failure to format the directories into a StartupError."""
+    try:
+        yield
+    except FormatError as error:
+        raise StartupError(str(error)) from error
+    except OSError as error:
+        directory = next((each for each in directories if str(error.filename or "").startswith(each)), directories[0])
+        cure = "choose another directory with --data DIR or log.dirs"
+        if isinstance(error, PermissionError):
+            own = f"install -d -o {os.geteuid()} {shlex.quote(directory)}"
+            cure = f"give this directory to the user of this process, as with `{own}`, or {cure}"
+        raise StartupError(f"no data can be kept in {directory}: {error}; {cure}") from error
 
 
 def _lets_in_scram_alone(config: NodeConfig) -> bool:
@@ -216,7 +229,7 @@ def _has_to_be_told_voters(config: NodeConfig) -> bool:
     return config.is_controller and not config.controller_quorum_voters
 
 
-def _was_interrupted(files: Files, directories: Sequence[str], formatted: Sequence[str], config: NodeConfig) -> bool:
+def was_interrupted(files: Files, directories: Sequence[str], formatted: Sequence[str], config: NodeConfig) -> bool:
     """Tells whether a first start ended in the middle of its formatting.
 
     The metadata directory, which comes last, is new then, and the others hold only what formatting leaves."""

@@ -12,8 +12,8 @@ import logging
 import os
 import signal
 import sys
-from collections.abc import Awaitable, Iterable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from broker.cli.format_command import format_new_directories
 from broker.cli.service_manager import READY, STOPPING, notify
@@ -44,8 +44,13 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
+Companion: TypeAlias = "Callable[[Node], Coroutine[Any, Any, None]]"
+"""Runs beside a node from before its start until it is down. It stops the node by raising StartupError."""
 
-def serve(config: NodeConfig, warnings: Iterable[str], environ: Mapping[str, str]) -> int:
+
+def serve(
+    config: NodeConfig, warnings: Iterable[str], environ: Mapping[str, str], companion: Companion | None = None
+) -> int:
     """Runs the node until a signal, or a failure that it cannot survive. Returns the exit code."""
     for warning in (*warnings, *open_listener_warnings(config)):
         logger.warning("%s", warning)
@@ -56,15 +61,25 @@ def serve(config: NodeConfig, warnings: Iterable[str], environ: Mapping[str, str
     environment = real_environment(config.barnabas_executor_threads)
     try:
         with asyncio.Runner(loop_factory=_new_event_loop) as runner:
-            return runner.run(_run(config, environment, signals, environ))
+            return runner.run(_run(config, environment, signals, environ, companion))
     except (StartupError, ConfigError, StorageError, OSError) as error:
         # An OSError that no part of the node has explained comes from the metadata log.
         why = explain(error, config.metadata_log_dir) if isinstance(error, OSError) else str(error)
-        sys.stderr.write(f"barnabas: cannot start: {escape_lines(why)}\n")
+        return cannot_start(why)
+
+
+def cannot_start(why: str) -> int:
+    sys.stderr.write(f"barnabas: cannot start: {escape_lines(why)}\n")
     return FAILED
 
 
-async def _run(config: NodeConfig, environment: Environment, signals: EarlySignals, environ: Mapping[str, str]) -> int:
+async def _run(
+    config: NodeConfig,
+    environment: Environment,
+    signals: EarlySignals,
+    environ: Mapping[str, str],
+    companion: Companion | None,
+) -> int:
     topics = first_topics(environ)
     # A password that is wrong is told before anything is written.
     security = NodeSecurity(config, environment, lambda: node.quorum.cache.image)
@@ -83,6 +98,8 @@ async def _run(config: NodeConfig, environment: Environment, signals: EarlySigna
     Collection().start()
     gateway = GatewayDoor(config, environment)
     await gateway.bind()
+    if companion is not None:
+        node.keep_beside(companion(node))
     if not await _start(node, stop_asked):
         return OK
     creation = FirstTopics(node.broker.services.controller, topics) if topics and config.is_broker else None

@@ -63,6 +63,8 @@ class FormatOptions(NamedTuple):
     initial_controllers: str | None = None
     no_initial_controllers: bool = False
     add_scram: Sequence[str] = ()
+    directory_id: Uuid | None = None
+    """For the metadata directory, if others know it already."""
 
 
 def format_directories(
@@ -89,7 +91,7 @@ def format_directories(
         is_metadata = directory == config.metadata_log_dir
         kind = _kind(is_metadata, voters, config.node_id)
         lines[directory] = f"Formatting {kind} {directory} with metadata.version {version}."
-        directory_id = random.uuid()
+        directory_id = (is_metadata and options.directory_id) or random.uuid()
         if is_metadata and voters is not None:
             directory_id = _voter_directory(voters, config.node_id) or directory_id
         make_dirs_durably(files, directory)
@@ -171,7 +173,7 @@ def _initial_voters(config: NodeConfig, options: FormatOptions, random: Random) 
     if options.initial_controllers is not None:
         return _parse_voters(options.initial_controllers, config.controller_listener_names[0])
     if options.standalone:
-        return _standalone_voter(config, random)
+        return _standalone_voter(config, options.directory_id or random.uuid())
     if config.is_controller and not options.no_initial_controllers:
         raise FormatError(
             "This controller has no controller.quorum.voters, so name the voters: --standalone, "
@@ -180,14 +182,14 @@ def _initial_voters(config: NodeConfig, options: FormatOptions, random: Random) 
     return None
 
 
-def _standalone_voter(config: NodeConfig, random: Random) -> VoterSet:
+def _standalone_voter(config: NodeConfig, directory_id: Uuid) -> VoterSet:
     if not config.is_controller:
         raise FormatError("--standalone is for controllers only.")
     endpoints = config.advertised_controller_listeners
     if not endpoints:
         raise FormatError("There is no controller listener to be reached on.")
     address = Address(endpoints[0].host or "localhost", endpoints[0].port)
-    return VoterSet([_voter(config.node_id, address, random.uuid(), config.controller_listener_names[0])])
+    return VoterSet([_voter(config.node_id, address, directory_id, config.controller_listener_names[0])])
 
 
 def _parse_voters(text: str, listener_name: str) -> VoterSet:

@@ -22,9 +22,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AsyncExitStack
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
@@ -107,6 +107,21 @@ class Node:
         self._down.callback(environment.executor.close)
 
     # ---- up
+
+    def keep_beside(self, work: Coroutine[Any, Any, None]) -> None:
+        """Runs `work` until the node is down. Its exception is a fault of the node."""
+        task = asyncio.ensure_future(work)
+
+        def on_end(_: object) -> None:
+            if not task.cancelled() and (fault := task.exception()) is not None:
+                self._on_fault(fault)
+
+        async def end() -> None:
+            task.cancel()
+            await asyncio.wait((task,))
+
+        task.add_done_callback(on_end)
+        self._down.push_async_callback(end)
 
     async def start(self) -> None:
         """Starts the node, and returns once requests will be answered.
@@ -481,7 +496,7 @@ class Node:
         if self._fault is not None:
             return
         self._fault = fault
-        is_plain = isinstance(fault, MetadataRefused | NodeIdTaken | StorageError | OSError)
+        is_plain = isinstance(fault, MetadataRefused | NodeIdTaken | StartupError | StorageError | OSError)
         if self._is_started or not is_plain:  # otherwise whoever waits for the start tells why it failed
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
             _logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)

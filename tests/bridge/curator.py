@@ -18,12 +18,15 @@ VERSION: Final = "2.12.0"
 SOURCE: Final = Path(__file__).with_name("CuratorTool.java")
 
 
+def jars() -> Path:
+    return libraries(f"curator-{VERSION}", [f"org.apache.curator:curator-recipes:{VERSION}"])
+
+
 class CuratorTool:
     def __init__(self, address: str) -> None:
         needs(java_available(), "java and javac")
-        libs = libraries(f"curator-{VERSION}", [f"org.apache.curator:curator-recipes:{VERSION}"])
         self.process = subprocess.Popen(
-            ["java", "-Xmx192m", *QUICK, "-cp", f"{libs}/*", str(SOURCE), address],
+            ["java", "-Xmx192m", *QUICK, "-cp", f"{jars()}/*", str(SOURCE), address],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,

@@ -2,6 +2,7 @@
 
     cluster         docker-compose.yml: three nodes and Prometheus, one killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
+    discovery       brokers that find one another in ZooKeeper, under load: new addresses, lost disks, a lost ZooKeeper
     files           compose files written for Apache Kafka's images, with the name of the image changed
     testcontainers  the modules for Java and Python
 
@@ -16,7 +17,7 @@ import argparse
 import sys
 import time
 
-from tests.compose import cluster, files, secure, testcontainers
+from tests.compose import cluster, discovery, files, secure, testcontainers
 from tests.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -31,6 +32,7 @@ def main() -> int:
     all_checks = [
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
+        discovery.check(keep=options.keep),
         *files.checks(keep=options.keep),
         *testcontainers.checks(),
     ]

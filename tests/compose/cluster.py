@@ -144,6 +144,10 @@ def _nodes_die_under_load(project: Project, bootstrap: str) -> str:
         load.more()
         project.compose("start", "node3")
         until_in_sync(admin, "after node3 was stopped")
+    return all_consumed(bootstrap, load)
+
+
+def all_consumed(bootstrap: str, load: Load) -> str:
     if load.failed:
         raise Failure(f"{len(load.failed)} records failed, such as: {load.failed[0]}")
     found = consumed(bootstrap, load.acknowledged)

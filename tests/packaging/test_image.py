@@ -102,14 +102,17 @@ def test_a_container_starts_as_in_the_place_of(name: str) -> None:
         assert {"a", "b"} <= set(said.splitlines())
 
 
-def test_a_node_of_a_zookeeper_cluster_is_told_what_to_change() -> None:
-    said = image_script("""
-        env=(KAFKA_BROKER_ID=1 KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092)
-        ! image /etc/kafka/docker/run
-        ! image /etc/confluent/docker/run
-        ! image start-kafka.sh
+@pytest.mark.parametrize("command", ["/etc/kafka/docker/run", "/etc/confluent/docker/run", "start-kafka.sh", "/run.sh"])
+def test_a_broker_with_zookeeper_waits_for_it(command: str) -> None:
+    said = image_script(f"""
+        env=(KAFKA_BROKER_ID=-1 KAFKA_ZOOKEEPER_CONNECT=127.0.0.2:2181/kafka)
+        enter {command} > log 2>&1 & pid=$!
+        until grep -qs 'waits for' log; do kill -0 $pid; sleep 0.1; done
+        kill $pid
+        wait $pid
+        cat log
     """)
-    assert said.count("For a single node, leave out KAFKA_ZOOKEEPER_CONNECT") == 3
+    assert "this node waits for ZooKeeper at 127.0.0.2:2181/kafka: it refuses connections" in said
 
 
 # As Testcontainers for Python, Java, .NET and Node.js start what they take for cp-kafka, with a ZooKeeper inside.

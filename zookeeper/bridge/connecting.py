@@ -15,13 +15,13 @@ SESSION_S: Final = 18.0
 """So long without a sign of life, tools see no brokers. It is Kafka's default for brokers."""
 
 
-def connect(address: str, login: Login = Login()) -> KazooClient:  # noqa: B008
+def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) -> KazooClient:  # noqa: B008
     """Returns a client. `address` is HOST:PORT,HOST:PORT/CHROOT; what is missing of the chroot is made. Raises
     BridgeError."""
     hosts, _, chroot = address.partition("/")
     chroot = chroot.strip("/")
     if chroot:
-        top = _started(hosts, address, login)
+        top = _started(hosts, address, login, session_s)
         try:
             top.ensure_path(f"/{chroot}")
         except NoAuthError as error:
@@ -32,11 +32,11 @@ def connect(address: str, login: Login = Login()) -> KazooClient:  # noqa: B008
         finally:
             top.stop()
             top.close()
-    return _started(address, address, login)
+    return _started(address, address, login, session_s)
 
 
-def _started(where: str, address: str, login: Login) -> KazooClient:
-    client = new_client(where, login, SESSION_S)
+def _started(where: str, address: str, login: Login, session_s: float) -> KazooClient:
+    client = new_client(where, login, session_s)
     try:
         client.start(timeout=CONNECT_S)
     except AuthFailedError as error:

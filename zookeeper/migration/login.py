@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from client.credentials.errors import CredentialsError
-from client.credentials.jaas import parse_file, text_of_file
+from client.credentials.jaas import PLAIN, parse_file, text_of_file
 from client.credentials.zookeeper import tls_to_zookeeper
 from client.packages import install_command
 from zookeeper.migration.errors import MigrationError
@@ -36,17 +36,18 @@ def _sasl(file: Path) -> dict[str, str] | None:
     modules = parse_file(text_of_file(file.read_bytes()), CONTEXT).get(CONTEXT)
     if not modules:
         return None  # It is for the brokers' clients alone, and they go to ZooKeeper without a login.
-    if modules[0].name != DIGEST:
+    # ZooKeeper's client takes name and password from Kafka's module for PLAIN as well.
+    if modules[0].name not in (DIGEST, PLAIN):
         raise MigrationError(f"{file}: {modules[0].name} is not served for ZooKeeper, only {DIGEST} is")
+    return with_password(modules[0].options.get("username", ""), modules[0].options.get("password", ""))
+
+
+def with_password(user: str, password: str) -> dict[str, str]:
+    """Returns the options of a SASL client. Raises MigrationError."""
     try:
         import puresasl  # noqa: F401
     except ImportError:
         raise MigrationError(
             f"a login to ZooKeeper with a password needs the package pure-sasl: {install_command('pure-sasl')}"
         ) from None
-    options = modules[0].options
-    return {
-        "mechanism": "DIGEST-MD5",
-        "username": options.get("username", ""),
-        "password": options.get("password", ""),
-    }
+    return {"mechanism": "DIGEST-MD5", "username": user, "password": password}

@@ -199,21 +199,35 @@ def new_properties(broker: OldBroker, quorum: Quorum) -> str:
     """Returns the text of the node's file."""
     settings = broker.settings
     replaced = {
-        **{new: settings[old] for old, names in _RENAMED.items() if old in settings for new in names},
+        **successors(settings),
         **_listener_settings(broker, quorum),
-        **_login_settings(broker, quorum),
+        **login_settings(broker, quorum.listener_name, quorum.protocol),
         "node.id": str(broker.id),
         "controller.quorum.voters": ",".join(map(str, quorum.voters)),
         "controller.listener.names": quorum.listener_name,
         MIGRATED_CLUSTER: quorum.cluster_id,
         MIGRATED_METADATA: quorum.metadata_file,
     }
-    if settings.get(authorizer.CLASS):
-        replaced[authorizer.CLASS] = authorizer.successor(settings[authorizer.CLASS])
-    gone = {*zookeeper_keys(settings), *_GONE, *_RENAMED, *replaced}
-    gone |= {name for name in settings if name.startswith(_GONE_PREFIXES)}
-    kept = comment_out(broker.text, gone)
+    kept = comment_out(broker.text, {*gone_keys(settings), *replaced})
     return f"{kept.rstrip()}\n{_HEADER}{as_properties(replaced)}"
+
+
+def gone_keys(settings: Mapping[str, str]) -> set[str]:
+    """Returns the keys of an old broker that no node has."""
+    return {
+        *zookeeper_keys(settings),
+        *_GONE,
+        *_RENAMED,
+        *(name for name in settings if name.startswith(_GONE_PREFIXES)),
+    }
+
+
+def successors(settings: Mapping[str, str]) -> dict[str, str]:
+    """Returns the settings that have another name or value for a node."""
+    found = {new: settings[old] for old, names in _RENAMED.items() if old in settings for new in names}
+    if settings.get(authorizer.CLASS):
+        found[authorizer.CLASS] = authorizer.successor(settings[authorizer.CLASS])
+    return found
 
 
 def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
@@ -232,12 +246,12 @@ def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
     }
 
 
-def _login_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
+def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict[str, str]:
     """Returns how controllers know who connects: as brokers did among themselves."""
-    prefix = f"listener.name.{quorum.listener_name.lower()}."
-    if quorum.protocol == "SSL":
+    prefix = f"listener.name.{listener_name.lower()}."
+    if protocol == "SSL":
         return {f"{prefix}ssl.client.auth": "required"}
-    if not quorum.protocol.startswith("SASL_"):
+    if not protocol.startswith("SASL_"):
         return {}
     name = broker.settings.get("inter.broker.listener.name") or broker.inter_broker_protocol
     own = f"listener.name.{name.strip().lower()}."

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Mapping
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,12 +15,16 @@ from commands.exits import unusable
 if TYPE_CHECKING:
     from config.node_config import NodeConfig
 
+WITH_ZOOKEEPER = "zookeeper.discovery.serving"
+"""Starts a node that has zookeeper.connect. It is named and not imported, because it knows the node."""
+
 _HELP = """\
 Starts a node, which serves until SIGTERM or SIGINT (Ctrl-C).
 
 Without FILE the node is a cluster by itself: broker and controller on 127.0.0.1:9092, with its data in ./data. FILE is
 a server.properties with the keys of Apache Kafka. A node that is alone in its quorum formats its directories at the
-first start; otherwise run `barnabas format` first.
+first start; otherwise run `barnabas format` first. With zookeeper.connect and without process.roles, nodes find one
+another in that ZooKeeper, and format themselves.
 
 Settings come from --data and --override, from KAFKA_* environment variables (KAFKA_LOG_DIRS is log.dirs, two
 underscores are one, three a dash), from FILE, and from the defaults; the first of these wins. Variables that name no
@@ -112,7 +117,7 @@ def _serve_node(options: argparse.Namespace) -> int:
     with without_collection():
         from broker.cli.serve import serve
         from config.definition import ConfigError
-        from config.properties import load_node_config
+        from config.properties import UsesZooKeeper, load_node_config
         from config.single_node import settings_at
 
     try:
@@ -127,6 +132,11 @@ def _serve_node(options: argparse.Namespace) -> int:
             derived=options.derived,
         )
         _configure_logs(loaded.config, options, environ)
+    except UsesZooKeeper as old:
+        code: int = import_module(WITH_ZOOKEEPER).serve_with_zookeeper(
+            old, environ, lambda config: _configure_logs(config, options, environ)
+        )
+        return code
     except ConfigError as error:
         return unusable("the configuration cannot be used", error)
     return serve(loaded.config, loaded.warnings, environ)

@@ -1,15 +1,16 @@
 """Compose files written in the manner of public ones for Apache Kafka's images run with the name of the image changed.
 
-Ten for each image lie here, one a document of `IMAGE.yml`. `${PORT}`, `${PORT2}` and `${PORT3}` are free ports of this
-host, where public files have 9092 and so on. What a document says beside Compose's own words:
+Ten for each image lie here, one a document of `IMAGE.yml`, and thirty more with ZooKeeper in `zookeeper.yml`.
+`${PORT}`, `${PORT2}` and `${PORT3}` are free ports of this host, where public files have 9092 and so on. A document has
+one key beside Compose's own:
 
     x-reach       where a record has to go in and out: `host`, from this machine, and `inside`, from another container
                   or the node's own; `told`, what clients on this machine are told of the node, if they cannot follow;
-                  `topics` that have to be there
-    x-zookeeper   the file is for ZooKeeper, and this is how its variables begin: the node says what to change, and runs
-                  when that is done
+                  `topics` that have to be there; the address of a `registry` or of `connect`; the service of a
+                  `manager`
 
-Other images are stood in for by one that opens ZooKeeper's port and does nothing.
+The image under test stands in for Schema Registry too, and `companions/` for ZooKeeper, Kafka Connect and Kafka
+Manager. In place of any other image, a container opens a port and does nothing.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from textwrap import indent
 from typing import Any
 
 import yaml
 from confluent_kafka.admin import AdminClient
 
+from tests.compose.companions import companion
 from tests.compose.engine import IMAGE, Check, Failure, Project
-from tests.compose.files.remedy import as_told, why_refused
+from tests.compose.files.beside import connect_works, manager_works, registry_works
 from tests.compose.records import through_host, through_inside
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -57,36 +58,12 @@ def documents(path: Path) -> list[dict[str, Any]]:
 
 
 def _run(file: dict[str, Any], *, keep: bool) -> str:
-    prefix = file.get("x-zookeeper")
-    if prefix is None:
-        return _starts(file, keep=keep)
-    _is_refused(file, indent(why_refused(prefix), "  "), keep=keep)
-    return f"says what to change; then {_starts(as_told(file, prefix), keep=keep)}"
-
-
-def _starts(file: dict[str, Any], *, keep: bool) -> str:
-    ports = _ports()
-    with _project(file, ports, keep=keep) as project:
+    ports = free_variables()
+    with project_of(file, ports, keep=keep) as project:
         project.compose("up", "--detach")
         nodes = kafka_services(file)
         wait_until(lambda: _are_ready(project, nodes), f"{', '.join(nodes)} are healthy", START_DEADLINE_S)
         return _reach(project, file, json.loads(string.Template(json.dumps(file["x-reach"])).substitute(ports)))
-
-
-def _is_refused(file: dict[str, Any], reason: str, *, keep: bool) -> None:
-    with _project(file, _ports(), keep=keep) as project:
-        try:
-            project.compose("up", "--detach")
-        except Failure as failure:
-            # Others wait for the health of a node that does not start.
-            if "dependency failed to start" not in str(failure):
-                raise
-        for node in kafka_services(file):
-            wait_until(partial(_says, project, node, reason), f"{node} says: {reason}")
-
-
-def _says(project: Project, node: str, text: str) -> bool:
-    return text in project.compose("logs", "--no-log-prefix", "--no-color", node)
 
 
 def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str:
@@ -101,14 +78,44 @@ def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str
     if host := reach.get("host"):
         through_host(host)
         seen.append(f"records in and out at {host}")
-    others = [name for name in file["services"] if name not in kafka_services(file)]
-    inside = reach["inside"]
-    where = kafka_services(file)[0] if inside.startswith(("localhost", "127.")) or not others else others[-1]
+    nodes, inside = kafka_services(file), reach["inside"]
+    others = [
+        name for name, each in file["services"].items() if name not in nodes and not _companion_for(each["image"])
+    ]
+    where = nodes[0] if inside.startswith(("localhost", "127.")) or not others else others[-1]
+    zookeeper = zookeeper_of(file["services"][nodes[0]])
+    together = [each for each in file["services"].values() if zookeeper and zookeeper_of(each) == zookeeper]
+    brokers = sum(each.get("deploy", {}).get("replicas", 1) for each in together)
+    if brokers:
+        seen.append(_is_one_cluster(project, nodes[0], inside, brokers))
     missing = set(reach.get("topics", ())) - through_inside(project, where, inside)
     if missing:
         raise Failure(f"topics are missing: {missing}")
     seen.append(f"inside at {inside}")
+    if "registry" in reach:
+        seen.append(registry_works(reach["registry"]))
+    if "connect" in reach:
+        seen.append(connect_works(reach["connect"]))
+    if "manager" in reach:
+        seen.append(manager_works(project, reach["manager"], nodes[0], inside, brokers))
     return ", ".join(seen)
+
+
+def _is_one_cluster(project: Project, node: str, bootstrap: str, brokers: int) -> str:
+    """The quorum knows all brokers of one ZooKeeper, and the right number of them vote."""
+    voters = 3 if brokers >= 3 else 1
+    line = ("kafka-metadata-quorum", "--bootstrap-server", bootstrap, "describe", "--replication")
+
+    def is_so() -> bool:
+        rows = project.compose("exec", "--no-TTY", node, *line).splitlines()[1:]
+        return (len(rows), sum("Observer" not in row for row in rows)) == (brokers, voters)
+
+    wait_until(is_so, f"{voters} of {brokers} brokers vote")
+    logs = ("logs", "--no-color")
+    wait_until(lambda: "bridge: ZooKeeper shows the cluster" in project.compose(*logs), "a node keeps the bridge")
+    if "Traceback" in project.compose(*logs):
+        raise Failure("a log has a traceback")
+    return f"{voters} of {brokers} vote"
 
 
 def _are_ready(project: Project, nodes: list[str]) -> bool:
@@ -117,7 +124,7 @@ def _are_ready(project: Project, nodes: list[str]) -> bool:
     for each in containers:
         if each["State"] == "exited" and each["ExitCode"] != 0:
             raise Failure(f"{each['Service']} has ended: {each['ExitCode']}")
-    return len(containers) == len(nodes) and all(
+    return {each["Service"] for each in containers} == set(nodes) and all(
         each["Health"] == "healthy" or each["State"] == "exited" for each in containers
     )
 
@@ -130,19 +137,41 @@ def _is_kafka(image: str) -> bool:
     return image.removeprefix("docker.io/").partition(":")[0] in KAFKA
 
 
-def _ports() -> dict[str, str]:
+def free_variables() -> dict[str, str]:
     return dict(zip(PORTS, map(str, free_ports(len(PORTS))), strict=True))
 
 
+def variables(service: dict[str, Any]) -> dict[str, str]:
+    """Of either form: a map, or a list of NAME=VALUE."""
+    written = service.get("environment", {})
+    if isinstance(written, dict):
+        return {name: str(value) for name, value in written.items()}
+    return {name: value for name, _, value in (entry.partition("=") for entry in written)}
+
+
+def zookeeper_of(service: dict[str, Any]) -> str | None:
+    """Returns the ZooKeeper that the variables of a broker name."""
+    found = variables(service)
+    is_broker = _is_kafka(service["image"]) and "kafka-topics" not in str(service.get("command"))
+    return found.get("KAFKA_ZOOKEEPER_CONNECT", found.get("KAFKA_CFG_ZOOKEEPER_CONNECT")) if is_broker else None
+
+
+def _companion_for(image: str) -> str | None:
+    return next((each for each in ("zookeeper", "connect", "manager") if each in image.rpartition("/")[2]), None)
+
+
+def _stand_in(service: dict[str, Any]) -> dict[str, Any]:
+    image = service["image"]
+    if _is_kafka(image) or "schema-registry" in image:
+        return {**service, "image": IMAGE}
+    if (name := _companion_for(image)) is not None:
+        return {**service, "image": companion(name)}
+    return {"healthcheck": {"disable": True}, **service, **OTHER}
+
+
 @contextmanager
-def _project(file: dict[str, Any], ports: dict[str, str], *, keep: bool) -> Iterator[Project]:
-    services = {
-        name: {**service, **({"image": IMAGE} if _is_kafka(service["image"]) else OTHER)}
-        for name, service in file["services"].items()
-    }
-    for name, service in services.items():
-        if name not in kafka_services(file):
-            service.setdefault("healthcheck", {"disable": True})
+def project_of(file: dict[str, Any], ports: dict[str, str], *, keep: bool) -> Iterator[Project]:
+    services = {name: _stand_in(service) for name, service in file["services"].items()}
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "docker-compose.yml")
         path.write_text(json.dumps({**file, "services": services}))

@@ -45,7 +45,6 @@ services:
     environment: [KAFKA_CLUSTERS_0_NAME=local, "KAFKA_CLUSTERS_0_BOOTSTRAPSERVERS=kafka:9092"]
 ---
 name: single-with-zookeeper
-x-zookeeper: KAFKA_CFG_
 x-reach: {host: "localhost:${PORT}", inside: "kafka:9092"}
 services:
   zookeeper:
@@ -147,7 +146,6 @@ services:
 volumes: {data: {}}
 ---
 name: three-with-zookeeper
-x-zookeeper: KAFKA_CFG_
 x-reach: {host: "localhost:${PORT}", inside: "kafka-2:9092"}
 services:
   zookeeper:

@@ -1,6 +1,5 @@
 # Compose files in the manner of public ones for confluentinc/cp-kafka, one a document; __init__.py tells how they are read.
 name: single-with-zookeeper
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "kafka:29092"}
 services:
   zookeeper:
@@ -160,7 +159,6 @@ services:
 volumes: {kafka1-data: {}, kafka2-data: {}, kafka3-data: {}}
 ---
 name: three-with-zookeeper
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT},localhost:${PORT2},localhost:${PORT3}", inside: "broker-3:29092"}
 services:
   zookeeper-1:
@@ -201,7 +199,6 @@ services:
       KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
 ---
 name: health-checks-all-over
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "kafka:9092"}
 services:
   zookeeper:

@@ -1,7 +1,6 @@
 # Compose files in the manner of public ones for wurstmeister/kafka, one a document; __init__.py tells how they are read.
 # That image knows nothing but ZooKeeper.
 name: create-topics
-x-zookeeper: KAFKA_
 x-reach: {told: "kafka:9092", inside: "kafka:9092", topics: [orders, settings]}
 services:
   zookeeper:
@@ -16,7 +15,6 @@ services:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
 ---
 name: inside-and-outside
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "kafka:9093"}
 services:
   zookeeper:
@@ -33,7 +31,6 @@ services:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
 ---
 name: host-name-of-the-machine
-x-zookeeper: KAFKA_
 x-reach: {host: "127.0.0.1:${PORT}", inside: "127.0.0.1:${PORT}"}
 services:
   zookeeper:
@@ -51,7 +48,6 @@ services:
       - KAFKA_AUTO_CREATE_TOPICS_ENABLE=true
 ---
 name: volume
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "broker:29092"}
 services:
   zoo:
@@ -75,7 +71,6 @@ services:
 volumes: {kafka: {}}
 ---
 name: three-brokers
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT},localhost:${PORT2}", inside: "kafka3:19092"}
 services:
   zookeeper:
@@ -115,7 +110,6 @@ services:
       KAFKA_INTER_BROKER_LISTENER_NAME: INSIDE
 ---
 name: commands-for-values
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "kafka:9092"}
 services:
   zookeeper:
@@ -136,7 +130,6 @@ services:
       KAFKA_INTER_BROKER_LISTENER_NAME: INSIDE
 ---
 name: health-check-and-application
-x-zookeeper: KAFKA_
 x-reach: {told: "kafka:9092", inside: "kafka:9092", topics: [rides]}
 services:
   zookeeper:
@@ -157,7 +150,6 @@ services:
     environment: {KAFKA_HOST: kafka, KAFKA_PORT: 9092}
 ---
 name: jmx
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "localhost:${PORT}"}
 services:
   zookeeper:
@@ -173,7 +165,6 @@ services:
       JMX_PORT: 1099
 ---
 name: start-script
-x-zookeeper: KAFKA_
 x-reach: {host: "localhost:${PORT}", inside: "localhost:${PORT}"}
 services:
   zookeeper:
@@ -190,7 +181,6 @@ services:
       CUSTOM_INIT_SCRIPT: "echo message.max.bytes=2000000 >> /opt/kafka/config/server.properties"
 ---
 name: least
-x-zookeeper: KAFKA_
 x-reach: {inside: "localhost:9092"}
 services:
   zookeeper:

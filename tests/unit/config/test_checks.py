@@ -209,10 +209,10 @@ def test_a_single_node_may_name_its_listener_as_it_likes() -> None:
     assert config.inter_broker_listener_name == "OTHER"
 
 
-def test_zookeeper_mode_is_told_to_be_gone(tmp_path: Path) -> None:
+def test_a_file_with_zookeeper_is_for_serve_alone(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text("broker.id=0\nzookeeper.connect=localhost:2181\n")
-    with pytest.raises(ConfigError, match=r"ZooKeeper mode is gone.*process\.roles=broker,controller"):
+    with pytest.raises(ConfigError, match=r"only `barnabas serve` without --processes"):
         load_node_config(file)
 
 

@@ -59,7 +59,7 @@ def test_every_line_of_a_shell_is_answered(tmp_path: Path) -> None:
     "line", ["zookeeper.connect=h:2181", "zk.connect=h:2181", "enable.zookeeper=true", "zookeeper.set.acl=false"]
 )
 def test_a_file_of_zookeepers_time_is_answered_in_one_sentence(tmp_path: Path, line: str) -> None:
-    with pytest.raises(ConfigError, match=r"ZooKeeper mode is gone.*barnabas migrate zookeeper") as caught:
+    with pytest.raises(ConfigError, match=r"zookeeper\.connect is (not )?set.*barnabas migrate zookeeper") as caught:
         load(tmp_path, f"brokerid=0\nport=9092\nlog.dir=/x\n{line}\n")
     assert len(str(caught.value).splitlines()) == 1
 

@@ -9,7 +9,7 @@ import pytest
 from config.authorizer import STANDARD, allows_without_acl, super_users
 from config.definition import ConfigError
 from config.node_config import NodeConfig
-from config.properties import load_node_config
+from config.properties import UsesZooKeeper, load_node_config
 from config.single_node import is_single_node
 from config.variables import cluster_id_for_new_directories, taken_from_environment
 
@@ -120,13 +120,11 @@ def test_a_lone_node_needs_no_controller_in_listeners_and_protocol_map() -> None
 
 
 @pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
-def test_a_node_of_a_zookeeper_cluster_is_refused_with_the_way_out(prefix: str) -> None:
+def test_a_node_of_a_zookeeper_cluster_has_to_ask_there(prefix: str) -> None:
     environ = {f"{prefix}BROKER_ID": "2", f"{prefix}ZOOKEEPER_CONNECT": "zookeeper:2181"}
-    with pytest.raises(ConfigError) as caught:
+    with pytest.raises(UsesZooKeeper) as caught:
         config_of(environ)
-    assert "ZooKeeper mode is gone" in str(caught.value)
-    assert f"For a single node, leave out {prefix}ZOOKEEPER_CONNECT" in str(caught.value)
-    assert f"{prefix}CONTROLLER_QUORUM_VOTERS=" in str(caught.value)
+    assert caught.value.given.items() >= {"broker.id": "2", "zookeeper.connect": "zookeeper:2181"}.items()
     assert config_of({f"{prefix}ZOOKEEPER_CONNECT": " "}).node_id == 1
     # ZooKeeper was started in the same container, and is known to be nobody's.
     assert is_single_node(config_of({**environ, "BARNABAS_LONE_NODE": "yes"}))

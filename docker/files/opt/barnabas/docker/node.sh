@@ -49,16 +49,16 @@ become_service() {
 
 configure_node() {
     run_commands
+    if any_of KAFKA_{,CFG_}ZOOKEEPER_CONNECT; then
+        if is_zookeeper_here "${KAFKA_ZOOKEEPER_CONNECT:-$KAFKA_CFG_ZOOKEEPER_CONNECT}"; then
+            export BARNABAS_LONE_NODE=yes
+        fi
+    fi
     choose_addresses
     choose_cluster
     choose_data
     choose_stores
     check_data
-    if any_of KAFKA_ZOOKEEPER_CONNECT KAFKA_CFG_ZOOKEEPER_CONNECT; then
-        if is_zookeeper_here "${KAFKA_ZOOKEEPER_CONNECT:-$KAFKA_CFG_ZOOKEEPER_CONNECT}"; then
-            export BARNABAS_LONE_NODE=yes
-        fi
-    fi
     run_init_scripts
 }
 
@@ -116,13 +116,15 @@ result_of() {
 }
 
 # A node of which nothing is said is to be found from outside its container, as with apache/kafka. In place of
-# bitnami/kafka it is found by other containers, under its host name.
+# bitnami/kafka it is found by other containers, under its host name. So is a broker with ZooKeeper.
 choose_addresses() {
     if [[ -f $MOUNTED_FILE ]] || any_of KAFKA_{,CFG_}{LISTENERS,ADVERTISED_LISTENERS,PROCESS_ROLES} \
         KAFKA_{,CFG_}{ADVERTISED_HOST_NAME,ADVERTISED_PORT,HOST_NAME}; then
         return
     fi
-    if any_of ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT "${!KAFKA_CFG_@}"; then
+    if any_of KAFKA_{,CFG_}ZOOKEEPER_CONNECT && ! any_of BARNABAS_LONE_NODE; then
+        return
+    elif any_of ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT "${!KAFKA_CFG_@}"; then
         export KAFKA_LISTENERS=PLAINTEXT://:9092
     else
         export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092
@@ -248,6 +250,7 @@ is_zookeeper_here() { # is_zookeeper_here HOST:PORT,...
     for _ in {1..100}; do
         answer=$( (exec 3<> "/dev/tcp/127.0.0.1/${address##*:}" && echo -n srvr >&3 && cat <&3) 2> /dev/null || true)
         [[ $answer != *Barnabas* ]] || return 0
+        [[ -z $answer ]] || return 1 # A real one, in the network of the host.
         sleep 0.1
     done
     return 1

@@ -1,0 +1,105 @@
+"""The bridge for old tools, in a thread of the node that leads the quorum."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable
+from threading import Event, Thread
+from typing import TYPE_CHECKING, Final
+
+from config.node_config import NodeConfig
+from zookeeper.discovery.link import SESSION_S, Access
+from zookeeper.discovery.roster import Member
+
+if TYPE_CHECKING:
+    from kazoo.client import KazooClient
+
+log = logging.getLogger(__name__)
+
+AGAIN_S: Final = 10.0
+
+
+class Bridging:
+    def __init__(self, config: NodeConfig, access: Access, member: Member, cluster_id: str) -> None:
+        self._config = config
+        self._access = access
+        self._member = member
+        self._cluster_id = cluster_id
+        self._thread: Thread | None = None
+        self._stop, self._wake = Event(), Event()
+        self._session = 0
+        self._began_s = 0.0
+        self._said = ""
+
+    def ensure(self, session: int) -> None:
+        """Has a bridge run. After a new `session` of the node it needs a new client too, for the reason in link.py."""
+        is_recent = time.monotonic() - self._began_s < AGAIN_S
+        if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
+            return
+        self.stop()
+        self._stop, self._wake = Event(), Event()
+        self._session, self._began_s = session, time.monotonic()
+        self._thread = Thread(target=self._run, args=(self._stop, self._wake), name="zookeeper-bridge", daemon=True)
+        self._thread.start()
+
+    def stop(self, wait_s: float = 0.0) -> None:
+        thread, self._thread = self._thread, None
+        if thread is not None:
+            self._stop.set()
+            self._wake.set()
+            thread.join(wait_s)
+
+    def _run(self, stop: Event, wake: Event) -> None:
+        # Only the leader imports the bridge and the client.
+        from kazoo.exceptions import KazooException
+
+        from client.client import Client
+        from client.detours import taking
+        from client.errors import ClientError
+        from client.settings import Settings, settings_of
+        from commands.node_file import NodeFile
+        from zookeeper.bridge.bridge import Bridge
+        from zookeeper.bridge.connecting import connect
+        from zookeeper.bridge.errors import Away, BridgeError, Overtaken
+        from zookeeper.bridge.session import Session
+
+        def sleep(seconds: float) -> None:
+            if stop.wait(seconds):
+                raise ClientError("stopped")
+
+        own = self._member
+        try:
+            properties = NodeFile("this node", self._config).client_properties((), of_controllers=False)
+            settings = settings_of(properties, Settings(client_id="barnabas-bridge", api_timeout_s=10.0))
+            zookeeper = connect(self._access.address, self._access.login, SESSION_S)
+            try:
+                _remove_other_cluster(zookeeper, self._cluster_id)
+                with taking({own.advertised: own.direct}), Client([own.advertised], settings, sleep=sleep) as client:
+                    say = self._say_unless(stop)
+                    Bridge(Session(zookeeper, wake.set), client, wake, properties["security.protocol"], say).run(stop)
+            finally:
+                zookeeper.stop()
+                zookeeper.close()
+        except (BridgeError, ClientError, KazooException, Away, Overtaken, OSError) as error:
+            why = str(error) or type(error).__name__
+            if not stop.is_set() and why != self._said:
+                self._said = why
+                log.warning("tools that need ZooKeeper see no cluster there: %s", why)
+
+    @staticmethod
+    def _say_unless(stop: Event) -> Callable[[str], None]:
+        return lambda text: None if stop.is_set() else log.info("bridge: %s", text)
+
+
+def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
+    """Removes the copies that the bridge of a replaced cluster has left. Its mark goes last, in case of a crash."""
+    from zookeeper.bridge.brokers import FOLDERS
+    from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
+
+    if not zookeeper.exists(BRIDGE) or zookeeper.exists(ACTIVE):
+        return
+    if content(zookeeper.get(BRIDGE)[0] or b"").get("cluster_id") != cluster_id:
+        tops = [each for each in FOLDERS if each.count("/") == 1 and not BRIDGE.startswith(each)]
+        for path in (*tops, BRIDGE):
+            zookeeper.delete(path, recursive=True)

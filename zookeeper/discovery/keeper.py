@@ -1,0 +1,212 @@
+"""Runs beside a node: keeps its presence and the roster in ZooKeeper, and gives Raft the addresses from there.
+
+`running.py` decides. The node depends on none of this: without ZooKeeper it goes on with the last addresses.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Coroutine, Mapping
+from concurrent.futures import Future
+from contextlib import suppress
+from threading import Thread
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from broker.environment.errors import StartupError
+from config.checks import find_key
+from config.node_config import NodeConfig
+from config.zookeeper import CONNECT
+from protocol.ids import uuid_from_string, uuid_to_string
+from raft.voters import Address, ReplicaKey
+from zookeeper.bridge.errors import Away
+from zookeeper.discovery.bridging import Bridging
+from zookeeper.discovery.disk import Disk
+from zookeeper.discovery.link import Link
+from zookeeper.discovery.roster import Presence, Roster, View
+from zookeeper.discovery.running import Aside, Keep, Standing, Stop, tend
+from zookeeper.discovery.seating import keep_seats
+
+if TYPE_CHECKING:
+    from broker.node.node import Node
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+LOOK_S: Final = 1.0
+HURRIED_S: Final = 0.2
+"""Between looks while this node starts, for at most HURRY_S."""
+HURRY_S: Final = 10.0
+LEAVE_S: Final = 1.0
+NEWEST: Final = 5
+
+
+class Keeper:
+    def __init__(
+        self,
+        config: NodeConfig,
+        given: Mapping[str, str],
+        link: Link,
+        disk: Disk,
+        presence: Presence,
+        roster: Roster,
+        release_port: Callable[[], None],
+    ) -> None:
+        """`given` are the settings that the user wrote."""
+        self._config = config
+        self._given = given
+        self._link = link
+        self._disk = disk
+        self._presence = replace(presence, is_running=True)
+        self._roster = roster
+        self._member = roster.members[config.node_id]
+        self._release_port = release_port
+        self._bridging = Bridging(config, link.access, self._member, roster.cluster_id)
+        self._began_s = time.monotonic()
+        self._was_listed = False
+        self._has_advised = False
+        self._trouble: str | None = None
+
+    def beside(self, node: Node) -> Coroutine[Any, Any, None]:
+        self._release_port()
+        self._node = node
+        return self._run()
+
+    async def _run(self) -> None:
+        while not (self._node.is_wired and self._node.quorum.raft.is_started):
+            await asyncio.sleep(HURRIED_S / 10)
+        self._use_addresses()
+        seating = asyncio.ensure_future(keep_seats(self._node.quorum))
+        loop, news = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # The loop has ended.
+                loop.call_soon_threadsafe(news.set)
+
+        self._link.wake = wake
+        try:
+            while not seating.done():
+                news.clear()
+                is_settled = await self._look()
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(news.wait(), LOOK_S if is_settled else HURRIED_S)
+            await seating
+        finally:
+            seating.cancel()
+            await _in_thread(self._bridging.stop, LEAVE_S)
+
+    async def _look(self) -> bool:
+        """Returns whether the next look can wait."""
+        view = View()
+        try:
+            view = await _in_thread(self._link.look, self._presence.token)
+            await self._follow(view)
+        except Away as error:
+            self._bridging.stop()
+            self._tell(f"{error}. The cluster goes on with the last addresses")
+        is_settled = self._node.why_not_ready() is None and not view.waiting
+        if is_settled and not self._has_advised:
+            self._has_advised = True
+            log.info("%s", advice(self._given, self._config, self._roster))
+        return is_settled or time.monotonic() - self._began_s > HURRY_S
+
+    async def _follow(self, view: View) -> None:
+        own = self._standing(view)
+        match step := tend(own, view):
+            case Stop():
+                raise StartupError(f"ZooKeeper at {self._link.access.address}: {step.reason}")
+            case Aside():
+                self._bridging.stop()
+                self._tell(f"{step.reason}. This node goes on with the last addresses")
+                await _in_thread(self._link.hide)
+            case Keep() if step.roster == view.roster or await _in_thread(self._link.write, step.roster):
+                self._was_listed = True
+                self._tell(None)
+                if view.roster is None or view.roster.cluster_id != step.roster.cluster_id:
+                    log.warning("ZooKeeper had lost cluster %s, and has it again", step.roster.cluster_id)
+                await self._keep(step)
+                await _in_thread(self._link.show, own.presence)
+                if not own.presence.leads:
+                    self._bridging.stop()
+                elif self._node.why_not_ready() is None:
+                    self._bridging.ensure(self._link.sessions)
+            case _:
+                pass  # Another node has changed the roster, and its watch has fired.
+
+    def _standing(self, view: View) -> Standing:
+        quorum = self._node.quorum
+        raft = quorum.raft
+        return Standing(
+            self._config.node_id,
+            replace(self._presence, leads=raft.is_leader, seen=view.waiting),
+            self._member,
+            self._roster,
+            voters={key.id: uuid_to_string(key.wire_directory_id) for key in raft.voters.keys},
+            highest_id=max(quorum.cache.image.cluster.brokers, default=-1),
+            leaderless_s=min(raft.leader_silence_s, time.monotonic() - self._began_s),
+            was_listed=self._was_listed,
+            now_ms=round(time.time() * 1000),
+        )
+
+    async def _keep(self, step: Keep) -> None:
+        if step.roster != self._roster:
+            self._roster = step.roster
+            self._use_addresses()
+            await _in_thread(self._disk.remember, step.roster)
+        if step.lost:
+            log.warning(
+                "voters %s have come back with empty disks, so this node goes on as the only voter, and they join "
+                "again. Changes of the metadata that only they had are lost",
+                ", ".join(map(str, step.lost)),
+            )
+            lost = (ReplicaKey(each, uuid_from_string(directory)) for each, directory in step.lost.items())
+            self._node.quorum.raft.go_on_without(lost)
+
+    def _use_addresses(self) -> None:
+        roster, own_id = self._roster, self._config.node_id
+        # The roster may hold many nodes that are gone for good. The newest ones are the likeliest to run.
+        wanted = {*roster.voters, *sorted(roster.members)[-NEWEST:]} - {own_id}
+        addresses = {each: Address(*member.controller) for each, member in roster.members.items() if each in wanted}
+        self._node.quorum.raft.use_addresses(addresses)
+
+    def _tell(self, trouble: str | None) -> None:
+        where = f"ZooKeeper at {self._link.access.address}"
+        if trouble is not None and self._trouble is None:
+            log.warning("%s: %s", where, trouble)
+        elif trouble is None and self._trouble is not None:
+            log.info("%s is in use again", where)
+        self._trouble = trouble
+
+
+def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
+    """Returns the line that tells how to do without ZooKeeper."""
+    servers = ",".join(str(member.controller) for _, member in sorted(roster.members.items()))
+    texts = {**config.original, "controller.quorum.bootstrap.servers": servers}
+    needed = [
+        f"{name}={key.shown(text)}"
+        for name, text in sorted(texts.items())
+        if name != "broker.id" and given.get(name) != text and (key := find_key(name)) is not None
+    ]
+    return (
+        "this cluster needs no ZooKeeper: its nodes only find one another there. To leave it out, restart one node at "
+        f"a time with these settings in place of {CONNECT} and broker.id: {' '.join(needed)}"
+    )
+
+
+async def _in_thread(work: Callable[..., T], *arguments: object) -> T:
+    """The thread is a daemon: a name lookup for a ZooKeeper that is gone must not hold up the end of the process."""
+    result: Future[T] = Future()
+
+    def run() -> None:
+        if result.set_running_or_notify_cancel():
+            try:
+                result.set_result(work(*arguments))
+            except Exception as error:
+                result.set_exception(error)
+
+    Thread(target=run, name="zookeeper", daemon=True).start()
+    return await asyncio.wrap_future(result)

@@ -1,0 +1,212 @@
+"""The connection to ZooKeeper: reads a View, and writes the roster and the presence. Its calls block.
+
+After any failure the next call makes a new client. A ZooKeeper that has lost its data refuses the old one for ever,
+because that one has seen later transactions.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from threading import Thread
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from kazoo.client import KazooClient
+from kazoo.exceptions import (
+    AuthFailedError,
+    BadVersionError,
+    KazooException,
+    NoAuthError,
+    NodeExistsError,
+    NoNodeError,
+    SessionClosedRequireSaslError,
+)
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.hosts import collect_hosts
+from kazoo.security import CREATOR_ALL_ACL, READ_ACL_UNSAFE
+
+from broker.network.reachability import cause_of
+from client.zookeeper import ROSTER
+from zookeeper.bridge.errors import Away
+from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
+from zookeeper.discovery.roster import NODES, Presence, Roster, View
+from zookeeper.migration.kazoo_client import Login, new_client
+from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID
+from zookeeper.migration.znodes.topics import TOPICS
+
+SESSION_S: Final = 6.0
+"""The presence of a killed node stays for so long."""
+PROBE_S: Final = 1.0
+HANDSHAKE_S: Final = 10.0
+ANSWER_S: Final = 3.0
+
+
+class Denied(Away):
+    """ZooKeeper answers, but cannot be used as it is. Waiting does not help."""
+
+
+class Access(NamedTuple):
+    address: str
+    """HOST:PORT,HOST:PORT/CHROOT"""
+    login: Login = Login()
+    sets_acl: bool = False
+    """zookeeper.set.acl: only this login may change new znodes."""
+
+
+class Link:
+    def __init__(self, access: Access) -> None:
+        """Raises ValueError for the address."""
+        self.access = access
+        self.wake: Callable[[], None] = lambda: None
+        """Another thread calls this when the roster or a presence has changed."""
+        hosts, _, chroot = access.address.partition("/")
+        self._hosts = "".join(hosts.split())
+        self._servers = collect_hosts(self._hosts)[0]
+        if not all(host for host, _ in self._servers):
+            raise ValueError(hosts)
+        self._root = f"/{chroot.strip('/')}".rstrip("/")
+        self._client: KazooClient | None = None
+        self._version: int | None = None
+        """Of the roster at the last look."""
+        self._shown: Presence | None = None
+        self.sessions = 0
+        self.local_host: str | None = None
+        """This machine's address on the way to ZooKeeper."""
+
+    def look(self, token: str) -> View:
+        """Raises Away."""
+        with self._connected() as client:
+            found = _answer(client.get_async(self._root + ROSTER, watch=self._on_change))
+            tokens = _answer(client.get_children_async(self._root + NODES, watch=self._on_change)) or []
+            if token not in tokens:
+                self._shown = None
+            asked = [client.get_async(self._path(each), watch=self._on_change) for each in tokens if each != token]
+            others = [_decoded(each[0], Presence) for each in map(_answer, asked) if each is not None]
+            self._version = None if found is None else found[1].version
+            return View(found and _decoded(found[0], Roster), others, *self._occupant(client))
+
+    def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
+        """A bridge writes its mark first and removes it last, so the mark is read before and after its other znodes."""
+        before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
+        cluster = client.get_async(self._root + CLUSTER_ID)
+        folders = [client.exists_async(self._root + each) for each in (BROKERS, TOPICS)]
+        after = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
+        is_active, has_bridge = (any(map(_answer, pair)) for pair in zip(before, after, strict=True))
+        has_brokers, has_topics = (stat is not None and stat.numChildren > 0 for stat in map(_answer, folders))
+        found = _answer(cluster)
+        shown_id = None if found is None else str(content(found[0] or b"").get("id"))
+        return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
+
+    def write(self, roster: Roster) -> bool:
+        """Replaces the roster of the last look. Returns False if another node was first. Raises Away."""
+        with self._connected() as client:
+            data = msgspec.json.encode(roster)
+            try:
+                if self._version is None:
+                    self._create(client, self._root + ROSTER, data)
+                else:
+                    client.set_async(self._root + ROSTER, data, self._version).get(timeout=ANSWER_S)
+            except (NodeExistsError, NoNodeError, BadVersionError):
+                return False
+            return True
+
+    def show(self, presence: Presence) -> None:
+        """Raises Away."""
+        with self._connected() as client:
+            path, data = self._path(presence.token), msgspec.json.encode(presence)
+            if self._shown is None:
+                _answer(client.delete_async(path))  # of an earlier session, with which it would go
+                self._create(client, path, data, is_ephemeral=True)
+            elif self._shown != presence:
+                client.set_async(path, data).get(timeout=ANSWER_S)
+            self._shown = presence
+
+    def hide(self) -> None:
+        """Raises Away."""
+        if self._shown is not None:
+            with self._connected() as client:
+                _answer(client.delete_async(self._path(self._shown.token)))
+                self._shown = None
+
+    def close(self, wait_s: float = 0.0) -> None:
+        """Ends the session. That takes long if ZooKeeper is gone, so another thread does it."""
+        client, self._client, self._shown = self._client, None, None
+        if client is not None:
+            thread = Thread(target=_end, args=(client,), name="zookeeper-close", daemon=True)
+            thread.start()
+            thread.join(wait_s)
+
+    def _path(self, token: str) -> str:
+        return f"{self._root}{NODES}/{token}"
+
+    def _on_change(self, _: object) -> None:
+        self.wake()
+
+    def _create(self, client: KazooClient, path: str, data: bytes, *, is_ephemeral: bool = False) -> None:
+        """Creates missing parents too. New znodes get the rights of the one above."""
+        parent = path.rpartition("/")[0] or "/"
+        if _answer(client.exists_async(parent)) is None:
+            with suppress(NodeExistsError):
+                self._create(client, parent, b"")
+        acl = [*CREATOR_ALL_ACL, *READ_ACL_UNSAFE]
+        if not self.access.sets_acl:
+            acl = client.get_acls_async(parent).get(timeout=ANSWER_S)[0]
+        client.create_async(path, data, acl=acl, ephemeral=is_ephemeral).get(timeout=ANSWER_S)
+
+    @contextmanager
+    def _connected(self) -> Iterator[KazooClient]:
+        try:
+            if self._client is None:
+                self._connect()
+            client = self._client
+            if client is None or not (client.connected or client.client_state == "AUTH_FAILED"):
+                raise KazooTimeoutError
+            yield client
+        except (NoAuthError, AuthFailedError, SessionClosedRequireSaslError) as error:
+            self.close()
+            raise Denied("it refuses this login: name a JAAS file with a section Client in KAFKA_OPTS") from error
+        except (KazooException, KazooTimeoutError, OSError) as error:
+            self.close()
+            raise Away(cause_of(error) if isinstance(error, OSError) else "it does not answer") from error
+
+    def _connect(self) -> None:
+        self.local_host = self._probe()
+        self._client = new_client(self._hosts, self.access.login, SESSION_S)
+        self.sessions += 1
+        self._client.start_async().wait(HANDSHAKE_S)
+
+    def _probe(self) -> str:
+        """Returns this end of a connection to any server. Unlike kazoo, it fails at once, and with the cause."""
+        *others, last = self._servers
+        for server in others:
+            with suppress(OSError):
+                return _local_host(server)
+        return _local_host(last)
+
+
+def _local_host(server: tuple[str, int]) -> str:
+    with socket.create_connection(server, PROBE_S) as connection:
+        return str(connection.getsockname()[0])
+
+
+def _answer(asked: Any) -> Any:
+    """Returns None if there is no such znode."""
+    try:
+        return asked.get(timeout=ANSWER_S)
+    except NoNodeError:
+        return None
+
+
+def _decoded(data: bytes | None, kind: type[Any]) -> Any:
+    try:
+        return msgspec.json.decode(data or b"", type=kind)
+    except msgspec.DecodeError as error:
+        raise Denied(f"a znode below /barnabas cannot be read ({error}): remove it, or use another chroot") from None
+
+
+def _end(client: KazooClient) -> None:
+    with suppress(Exception):  # kazoo has errors of its own for a connection that hangs.
+        client.stop()
+        client.close()

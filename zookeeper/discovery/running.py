@@ -1,0 +1,102 @@
+"""The next step of a running node, given its part in the quorum and ZooKeeper. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from zookeeper.discovery.roster import ABANDONED_MAX, Member, Presence, Roster, View, lost_voters
+from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside, why_not_here
+
+LEADERLESS_S: Final = 10.0
+"""Raft gets so long to elect a leader before a node concludes that it cannot."""
+YOUNG_MS: Final = 10 * 60_000
+"""A cluster of at most this age gives way to the running cluster whose place it has taken by mistake."""
+
+
+class Standing(NamedTuple):
+    node_id: int
+    presence: Presence
+    member: Member
+    known: Roster
+    """The last roster of its own cluster."""
+    voters: Mapping[int, str]
+    """As its metadata log has them."""
+    highest_id: int
+    """Of the brokers in its metadata."""
+    leaderless_s: float
+    was_listed: bool
+    """Whether this process has seen its cluster in this ZooKeeper."""
+    now_ms: int
+
+
+class Keep(NamedTuple):
+    """Write the roster if it differs. With `lost` voters, become the only voter afterwards."""
+
+    roster: Roster
+    lost: Mapping[int, str] = {}
+
+
+class Aside(NamedTuple):
+    """Go on with the last addresses, and write nothing."""
+
+    reason: str
+
+
+class Stop(NamedTuple):
+    reason: str
+
+
+Step: TypeAlias = Keep | Aside | Stop
+
+
+def tend(own: Standing, view: View) -> Step:
+    cluster_id, roster = own.known.cluster_id, view.roster
+    if roster is None:
+        return Aside(why_not_beside(view)) if is_taken(view, cluster_id) else Keep(_updated(own, view, _restored(own)))
+    if roster.cluster_id != cluster_id:
+        return _beside_other(own, view, roster)
+    if own.presence.directory in roster.abandoned:
+        return Stop(why_abandoned())
+    roster = _updated(own, view, roster)
+    lost = _lost_majority(own, view, roster)
+    abandoned = tuple(dict.fromkeys([*roster.abandoned, *lost.values()]))[-ABANDONED_MAX:]
+    return Keep(replace(roster, abandoned=abandoned), lost)
+
+
+def _restored(own: Standing) -> Roster:
+    return replace(own.known, voters=own.voters or own.known.voters)
+
+
+def _updated(own: Standing, view: View, roster: Roster) -> Roster:
+    if own.voters and (own.presence.leads or not roster.voters):
+        roster = replace(roster, voters=own.voters)
+    roster = replace(roster, highest_id=max(roster.highest_id, own.highest_id))
+    return roster.with_member(own.node_id, own.member, view.present)
+
+
+def _beside_other(own: Standing, view: View, theirs: Roster) -> Step:
+    """An empty node may have founded the other cluster while this one could not reach ZooKeeper."""
+    ours = own.known
+    is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
+    if is_mistake and own.presence.leads:
+        return Keep(_updated(own, view, replace(_restored(own), replaces=theirs.cluster_id)))
+    reason = why_not_here(ours.cluster_id, theirs)
+    may_return = is_mistake and own.leaderless_s < LEADERLESS_S
+    return Stop(reason) if theirs.replaces == ours.cluster_id and not may_return else Aside(reason)
+
+
+def _lost_majority(own: Standing, view: View, roster: Roster) -> dict[int, str]:
+    """Returns all other voters if each has come back with another disk; else none.
+
+    The log and the roster may each be behind, so this must hold for the voters of both."""
+    is_voter = own.voters.get(own.node_id) == own.presence.directory
+    if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):
+        return {}
+    for voters in (roster.voters, own.voters):
+        others = {each: directory for each, directory in voters.items() if directory != own.presence.directory}
+        if lost_voters(others, view.others) != others:
+            return {}
+    return others

@@ -1,0 +1,201 @@
+"""`barnabas serve` for a broker with ZooKeeper: asks there until `starting.py` decides, formats, and starts the node.
+
+A crash between any two steps is safe. The roster is written before the disk is formatted, so the node returns either
+with its cluster's data, or as a member that has lost its disk.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Mapping
+from threading import Event
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.cli.serve import cannot_start, serve
+from broker.environment.environment import SystemClock, SystemRandom
+from broker.environment.errors import StartupError
+from client.addresses import Address
+from commands.exits import unusable
+from config.definition import ConfigError
+from config.node_config import NodeConfig
+from config.properties import UsesZooKeeper
+from config.variables import CLUSTER_ID
+from config.zookeeper import CONNECT
+from protocol.ids import uuid_to_string
+from storage.files import DiskFiles
+from zookeeper.bridge.errors import Away
+from zookeeper.discovery.address import FIRST_PORT, ControllerAddress
+from zookeeper.discovery.disk import Disk, Identity
+from zookeeper.discovery.keeper import LEAVE_S, Keeper
+from zookeeper.discovery.link import Denied, Link
+from zookeeper.discovery.roster import Member, Presence, Roster, View
+from zookeeper.discovery.settings import OldSettings, Place, access_of
+from zookeeper.discovery.starting import Decision, Found, Join, Newcomer, Refuse, Wait, decide, named
+from zookeeper.migration.errors import MigrationError
+
+log = logging.getLogger(__name__)
+
+PAUSE_S: Final = 0.25
+WITHOUT_S: Final = 6.0
+"""A node with data waits so long for ZooKeeper, which starts at the same time in most files."""
+TOLD_AGAIN_S: Final = 30.0
+
+
+def serve_with_zookeeper(
+    settings: UsesZooKeeper, environ: Mapping[str, str], configure_logs: Callable[[NodeConfig], None]
+) -> int:
+    """Returns the exit code."""
+    try:
+        old = OldSettings(settings.given)
+        unused = next(port for port in range(FIRST_PORT, 2 * FIRST_PORT) if port not in old.ports)
+        first = settings.load(old.completed(Place(old.node_id or 0, Address("localhost", unused)))).config
+        configure_logs(first)
+        link = _link(settings.given)
+    except (ConfigError, MigrationError) as error:
+        return unusable("the configuration cannot be used", error)
+    try:
+        disk = Disk(first, DiskFiles())
+        start = Start(old, disk, link, first.barnabas_zookeeper_founding_delay_ms / 1000)
+        decision = start.decision()
+        config, warnings = settings.load(old.completed(start.place(decision)))
+        presence = start.settle(decision, config)
+        keeper = Keeper(config, settings.given, link, disk, presence, decision.roster, start.address.release)
+        # Brokers with ZooKeeper take the id of their cluster from there alone.
+        return serve(config, warnings, {key: environ[key] for key in environ if key != CLUSTER_ID}, keeper.beside)
+    except (StartupError, ConfigError) as error:
+        return cannot_start(str(error))
+    finally:
+        link.close(LEAVE_S)
+
+
+def _link(given: Mapping[str, str]) -> Link:
+    try:
+        return Link(access_of(given))
+    except OSError as error:
+        raise ConfigError(f"the login to ZooKeeper: {error}") from error
+    except ValueError as error:
+        raise ConfigError(f"{CONNECT} = {given[CONNECT]}: must be HOST:PORT,HOST:PORT/CHROOT") from error
+
+
+def _tell(decision: Found | Join) -> None:
+    roster = decision.roster
+    if isinstance(decision, Join):
+        log.info("this node joins cluster %s as node %d", roster.cluster_id, decision.node_id)
+    elif roster.replaces is None:
+        log.info("this node begins cluster %s as node %d", roster.cluster_id, decision.node_id)
+    else:
+        log.warning(
+            "all voters of cluster %s have come back with empty disks, so its topics are gone: this node begins "
+            "cluster %s. To keep data, give every node a volume",
+            roster.replaces,
+            roster.cluster_id,
+        )
+
+
+class Start:
+    def __init__(self, old: OldSettings, disk: Disk, link: Link, delay_s: float) -> None:
+        """Raises StartupError."""
+        self._old = old
+        self._disk = disk
+        self._link = link
+        self._delay_s = delay_s
+        self._told = ("", 0.0)
+        self._holding: tuple[object, float] = (None, 0.0)
+        """The kind of the last decision, and since when it holds."""
+        self._brokers = 1
+        identity = disk.identity()
+        if identity is not None and old.node_id not in (None, identity.node_id):
+            raise StartupError(f"the data belongs to node {identity.node_id}, and broker.id is {old.node_id}")
+        token, directory, new_id = (uuid_to_string(SystemRandom().uuid()) for _ in range(3))
+        if identity is None:
+            presence, known = Presence(token, old.node_id, directory, None), Roster(new_id)
+        else:
+            presence = Presence(token, identity.node_id, identity.directory, identity.cluster_id)
+            known = disk.last_roster(identity.cluster_id)
+        self.address = ControllerAddress(old)
+        member = self._member(presence, known)
+        self.own = Newcomer(presence, member, known, old.first_id, self.address.is_advertised_lasting)
+
+    def _member(self, presence: Presence, known: Roster) -> Member:
+        last = None if presence.node_id is None else known.members.get(presence.node_id)
+        controller = self.address.seen_from(self._link.local_host, None if last is None else last.controller)
+        direct = Address(controller.host, self._old.listener.port)
+        return Member(presence.directory, controller, self.address.advertised, direct, self._old.node_id is None)
+
+    def decision(self) -> Found | Join:
+        """Returns the decision once ZooKeeper has it. Raises StartupError."""
+        news, began_s = Event(), time.monotonic()
+        self._link.wake = news.set
+        where = f"ZooKeeper at {self._link.access.address}"
+        while True:
+            news.clear()
+            try:
+                decision = self.step()
+            except Away as error:
+                self._holding = (None, 0.0)
+                decision = self._without(error, time.monotonic() - began_s)
+            match decision:
+                case Refuse():
+                    raise StartupError(f"{where}: {decision.reason}")
+                case Wait():
+                    self._say(decision.reason)
+                    news.wait(PAUSE_S)
+                case _:
+                    return decision
+
+    def step(self) -> Decision:
+        """Looks once, and writes the result. Raises Away."""
+        link, own = self._link, self.own
+        view = link.look(own.presence.token)
+        known = own.known if own.presence.cluster_id else replace(own.known, founded_ms=SystemClock().wall_ms())
+        self.own = own = own._replace(member=self._member(own.presence, known), known=known)
+        decision = decide(own, view)
+        is_due = self._has_held(decision, view)
+        if isinstance(decision, Refuse):
+            return decision if is_due else Wait("the nodes of the cluster that ZooKeeper shows")
+        link.show(replace(named(own, view), seen=view.waiting))
+        if isinstance(decision, Wait):
+            return decision
+        if not is_due or not (decision.roster == view.roster or link.write(decision.roster)):
+            return Wait("other nodes of its cluster")
+        present = {each.token if each.node_id is None else each.node_id for each in view.others}
+        self._brokers = max(len({decision.node_id, *present}), len(decision.roster.voters))
+        return decision
+
+    def place(self, decision: Found | Join) -> Place:
+        others = [member.controller for each, member in decision.roster.members.items() if each != decision.node_id]
+        return Place(decision.node_id, self.own.member.controller, others, self._brokers)
+
+    def settle(self, decision: Found | Join, config: NodeConfig) -> Presence:
+        """Brings the decision to the disk, and returns the presence from now on. Raises StartupError."""
+        presence, cluster_id = self.own.presence, decision.roster.cluster_id
+        if presence.cluster_id is None:
+            identity = Identity(cluster_id, decision.node_id, presence.directory)
+            self._disk.format(config, identity, is_founder=isinstance(decision, Found))
+            _tell(decision)
+        self._disk.remember(decision.roster)
+        return replace(presence, node_id=decision.node_id, cluster_id=cluster_id)
+
+    def _has_held(self, decision: Decision, view: View) -> bool:
+        kind = type(decision), view.roster and view.roster.cluster_id
+        if kind != self._holding[0]:
+            self._holding = kind, time.monotonic()
+        delays = decision.delays if isinstance(decision, Found | Refuse) else 0
+        return time.monotonic() - self._holding[1] >= delays * self._delay_s
+
+    def _without(self, error: Away, waited_s: float) -> Decision:
+        own = self.own
+        if isinstance(error, Denied):
+            return Refuse(str(error))
+        if own.presence.cluster_id is None or waited_s < WITHOUT_S:
+            return Wait(f"ZooKeeper at {self._link.access.address}: {error}")
+        self._brokers = max(1, len(own.known.voters))
+        return decide(own, View())
+
+    def _say(self, reason: str) -> None:
+        if reason != self._told[0] or time.monotonic() - self._told[1] > TOLD_AGAIN_S:
+            self._told = reason, time.monotonic()
+            log.info("this node waits for %s", reason)

@@ -1,0 +1,186 @@
+"""Whether a starting node founds a cluster, joins one, waits or refuses, given its disk and ZooKeeper. Pure."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from config.zookeeper import MIGRATION
+from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_voters
+
+OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
+UNNAMED_DELAYS: Final = 6
+"""A node without an id may be a voter that is back, or a further node. So it gives the voters longer to return."""
+
+
+class Newcomer(NamedTuple):
+    presence: Presence
+    member: Member
+    known: Roster
+    """With data, the roster of its cluster as the disk remembers it. Else that of the cluster which it would found."""
+    first_id: int = 1001
+    """The lowest id to be given out."""
+    has_lasting_address: bool = True
+    """Whether the same `member.advertised` means the same broker. Containers swap their IP addresses."""
+
+
+class Found(NamedTuple):
+    """Write the roster, format the disk as the only voter, and start."""
+
+    node_id: int
+    roster: Roster
+    delays: int = 1
+    """The decision must hold for so many founding delays first. Nodes with data use that time to show themselves."""
+
+
+class Join(NamedTuple):
+    """Write the roster, format the disk without a vote if it is empty, and start."""
+
+    node_id: int
+    roster: Roster
+
+
+class Wait(NamedTuple):
+    reason: str
+
+
+class Refuse(NamedTuple):
+    reason: str
+    delays: int = 0
+
+
+Decision: TypeAlias = Found | Join | Wait | Refuse
+
+
+def decide(own: Newcomer, view: View) -> Decision:
+    own = own._replace(presence=named(own, view))
+    if own.presence.cluster_id is not None:
+        return _with_data(own, view)
+    # The copies of a bridge look like Kafka's metadata if somebody has removed its mark.
+    if view.has_kafka and not any(each.is_running and each.cluster_id == view.shown_id for each in view.others):
+        return Refuse(why_not_beside(view))
+    objection = _about_namesakes(own, view)
+    if objection is not None:
+        return objection
+    return _without_roster(own, view) if view.roster is None else _with_roster(own, view, view.roster)
+
+
+def named(own: Newcomer, view: View) -> Presence:
+    """Returns the presence with the id that the roster has given to this disk, or earlier to this address."""
+    if own.presence.node_id is not None or view.roster is None:
+        return own.presence
+    members = view.roster.members.items()
+    fitting = [each for each, member in members if member.directory == own.member.directory] or [
+        each
+        for each, member in members
+        if own.has_lasting_address and member.is_generated and member.advertised == own.member.advertised
+    ]
+    return replace(own.presence, node_id=max(fitting, default=None))
+
+
+def why_not_beside(view: View) -> str:
+    if view.has_kafka:
+        return f"it holds a cluster of Apache Kafka. To keep its data: {MIGRATION}. For a new cluster, {OWN_CHROOT}"
+    return f"a bridge shows cluster {view.shown_id} there: {OWN_CHROOT}"
+
+
+def why_not_here(cluster_id: str, theirs: Roster) -> str:
+    if theirs.replaces == cluster_id:
+        start = (
+            f"cluster {theirs.cluster_id} has replaced cluster {cluster_id} there, to which this node's data belongs"
+        )
+    else:
+        start = f"it belongs to cluster {theirs.cluster_id}, and this node's data to cluster {cluster_id}"
+    return f"{start}. To keep the data, {OWN_CHROOT}. To join the other cluster, start with empty directories"
+
+
+def why_abandoned() -> str:
+    return (
+        "the quorum has gone on without this disk, because this node had come back with an empty one. Start with that "
+        "disk, or with empty directories"
+    )
+
+
+def is_taken(view: View, cluster_id: str) -> bool:
+    """Tells whether a ZooKeeper without a roster shows another cluster."""
+    return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
+
+
+def _with_data(own: Newcomer, view: View) -> Decision:
+    cluster_id, roster = own.known.cluster_id, view.roster or own.known
+    if view.roster is None and is_taken(view, cluster_id):
+        return Refuse(why_not_beside(view))
+    if roster.cluster_id != cluster_id:
+        return Refuse(why_not_here(cluster_id, roster))
+    if own.presence.directory in roster.abandoned:
+        return Refuse(why_abandoned())
+    return _about_namesakes(own, view) or _joined(own, view, roster)
+
+
+def _about_namesakes(own: Newcomer, view: View) -> Wait | Refuse | None:
+    me = own.presence
+    for other in view.others:
+        # The same directory is this node's last life: two processes cannot lock it.
+        if me.node_id is None or other.node_id != me.node_id or other.directory == me.directory:
+            continue
+        if _rank(other) > _rank(me) and me.token in other.seen:
+            cure = "advertised.listeners" if own.member.is_generated else "broker.id"
+            return Refuse(f"another process runs as node {me.node_id}: give each node its own {cure}")
+        if _rank(other) > _rank(me) or me.cluster_id is None:
+            return Wait(f"the session of another process with id {me.node_id} to end")
+    return None
+
+
+def _rank(presence: Presence) -> tuple[bool, bool, str]:
+    """Of two processes with one id, the higher one keeps it."""
+    return presence.is_running, presence.cluster_id is not None, presence.token
+
+
+def _without_roster(own: Newcomer, view: View) -> Decision:
+    if any(each.cluster_id is not None for each in view.others):
+        return Wait("nodes with data to write their cluster to ZooKeeper again")
+    if view.shown_id is not None:
+        return Refuse(why_not_beside(view), delays=1)
+    return _founded(own, view, None)
+
+
+def _with_roster(own: Newcomer, view: View, roster: Roster) -> Decision:
+    me = own.presence
+    if me.node_id is not None and roster.voters == {me.node_id: me.directory}:
+        return Found(me.node_id, roster, delays=0)  # The answer to its own write was lost.
+    with_data = [each for each in view.others if each.cluster_id == roster.cluster_id]
+    if any(each.leads and me.token in each.seen for each in with_data):
+        return _joined(own, view, roster)
+    everyone = [me, *view.others]
+    missing = roster.voters.keys() - lost_voters(roster.voters, everyone).keys()
+    if not roster.voters or (missing and not _may_be_unnamed(missing, roster, everyone)):
+        voters = ", ".join(map(str, sorted(roster.voters))) or "unknown"
+        return Wait(f"a leader of cluster {roster.cluster_id} (voters: {voters})")
+    if with_data:
+        running = ", ".join(sorted({str(each.node_id) for each in with_data}))
+        return Wait(
+            f"the end of node {running}. All voters of cluster {roster.cluster_id} have lost their disks: bring these "
+            "back, or stop the other nodes, and a new cluster begins"
+        )
+    return _founded(own, view, roster)._replace(delays=UNNAMED_DELAYS if missing else 1)
+
+
+def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
+    """Tells whether the waiting nodes without an id may be these voters with empty disks."""
+    present = {each.node_id for each in everyone}
+    generated = {each for each, member in roster.members.items() if member.is_generated}
+    return voters <= generated - present and sum(each.node_id is None for each in everyone) >= len(voters)
+
+
+def _founded(own: Newcomer, view: View, old: Roster | None) -> Found:
+    new = replace(own.known, replaces=old and old.cluster_id, highest_id=-1 if old is None else old.highest_id)
+    node_id, roster = _joined(own, view, new)
+    return Found(node_id, replace(roster, voters={node_id: own.presence.directory}))
+
+
+def _joined(own: Newcomer, view: View, roster: Roster) -> Join:
+    node_id = own.presence.node_id
+    if node_id is None:
+        node_id = max(own.first_id, roster.highest_id + 1, *(each + 1 for each in view.present if each is not None))
+    return Join(node_id, roster.with_member(node_id, own.member, view.present))
