@@ -159,7 +159,8 @@ class Parser:
             self._defaults.append((record.fields[name], where))
 
     def _check_name(self, name: Any, where: _Where, role: str) -> None:
-        if isinstance(name, str) and (_NAME.fullmatch(name) or (self._stored and name.isidentifier())):
+        # Karapace accepts a dash in any name, and Confluent's registry does not check the names of stored schemas.
+        if isinstance(name, str) and (_NAME.fullmatch(name) or (self._stored and name and name.isprintable())):
             return
         raise InvalidSchema(
             f"{where} has {shown(name)} as the name of {role}, but a name consists of the letters A to Z, digits and "

@@ -118,6 +118,10 @@ def test_broken_json_is_refused_with_its_line_and_a_missing_type_with_its_name()
 def test_a_stored_schema_may_have_the_faults_that_older_registries_accepted() -> None:
     text = json.dumps(record("my-space.R", a=("string", {"default": None})))
     assert parse("AVRO", text, stored=True).decode(b"\x02x") == {"a": "x"}
+    dashed = json.dumps(record("my-type", **{"my-field": {"type": "enum", "name": "E", "symbols": ["a b"]}}))
+    assert parse("AVRO", dashed, stored=True).decode(b"\x00") == {"my-field": "a b"}
+    with pytest.raises(InvalidSchema, match="my-type"):
+        parse("AVRO", dashed)
 
 
 def test_the_promotions_between_primitives() -> None:
