@@ -52,9 +52,9 @@ class Collection:
 
     def _look_at_old(self) -> None:
         self._is_due = False
-        if len(gc.get_objects()) < MANY:
+        if count_objects() < MANY:
             gc.collect()
-        if len(gc.get_objects()) > OLD:
+        if count_objects() > OLD:
             gc.freeze()
             self._look_at_all_above(max(TOO_MUCH, self._known))
 
@@ -68,6 +68,13 @@ class Collection:
             gc.collect()
             gc.freeze()
             self._known = blocks_in_use()
+
+
+def count_objects() -> int:
+    """Counts the objects that the collector looks at, in one call, so no other thread runs while their list exists.
+
+    The list refers to tuples that other threads are still building, and Python fails to resize such a tuple."""
+    return next(map(len, iter(gc.get_objects, None)))
 
 
 def blocks_in_use() -> int:

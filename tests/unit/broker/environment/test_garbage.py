@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sys
 import weakref
 from collections.abc import AsyncIterator
 
@@ -98,3 +99,15 @@ async def test_what_comes_and_goes_is_no_reason_to_look_at_everything(
         assert gc.get_freeze_count() > len(some)
         del some
     assert frozen() is not None
+
+
+def test_no_other_code_runs_while_objects_are_listed() -> None:
+    """Threads change between calls. A second reference then breaks `tuple(generator)` in the other thread."""
+    watched: list[object] = []
+    counts = set()
+    sys.setprofile(lambda *_: counts.add(sys.getrefcount(watched)))
+    try:
+        found = garbage.count_objects()
+    finally:
+        sys.setprofile(None)
+    assert found > 0 and len(counts) == 1
