@@ -15,10 +15,9 @@ from confluent_kafka.cimpl import NewTopic
 
 from protocol.ids import uuid_to_string
 from tests.compose.cluster import TOPIC, Load, all_consumed, until_in_sync
-from tests.compose.engine import Check, Failure, Project, docker, say
+from tests.compose.engine import Check, Failure, Project, docker, say, wait_for
 from tests.compose.files import free_variables, project_of
 from tests.support.librdkafka import cluster_of
-from tests.support.waiting import wait_until
 from tests.zookeeper.brokers import voters_at
 
 NODES = {"kafka1": "PORT", "kafka2": "PORT2", "kafka3": "PORT3"}
@@ -100,7 +99,7 @@ class _Run:
     def _until_whole(self, load: Load, when: str) -> None:
         self._project.compose("up", "--detach", "--wait", "--no-recreate", *NODES)
         disks = {self._meta(name)["directory.id"] for name in NODES}
-        wait_until(lambda: set(map(uuid_to_string, voters_at(self._bootstrap).values())) == disks, f"{when}: all vote")
+        wait_for(lambda: set(map(uuid_to_string, voters_at(self._bootstrap).values())) == disks, f"{when}: all vote")
         until_in_sync(self._admin, when)
         load.more()
 

@@ -6,12 +6,15 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
 DEADLINE_S = 60.0
+PAUSE_S = 2.0
+T = TypeVar("T")
 
 # Of its own name, so that nobody's `barnabas` is replaced. docker-compose.yml reads it from the environment.
 IMAGE = os.environ.get("BARNABAS_IMAGE") or "barnabas-test"
@@ -29,6 +32,16 @@ class Check(NamedTuple):
 def say(text: str) -> None:
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()
+
+
+def wait_for(condition: Callable[[], T | None], what: str, deadline_s: float = 240.0) -> T:
+    """Returns the first true result. It pauses between tries, because each one starts programs."""
+    deadline = time.monotonic() + deadline_s
+    while not (found := condition()):
+        if time.monotonic() > deadline:
+            raise Failure(f"not within {deadline_s:g} s: {what}")
+        time.sleep(PAUSE_S)
+    return found
 
 
 def docker(*arguments: str, variables: Mapping[str, str] | None = None, stdin: str = "") -> str:

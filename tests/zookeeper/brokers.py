@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import sys
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from tests.support.librdkafka import admin, produce, read_all
 from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
 
+START_DEADLINE_S = 240.0
 TOPIC = "orders"
 RECORDS = [str(number).encode() for number in range(30)]
 DELAY = "barnabas.zookeeper.founding.delay.ms"
@@ -49,6 +51,14 @@ class OldBroker(BarnabasNode):
         found = read_meta_properties(DiskFiles(), str(self.data))
         assert found is not None
         return found
+
+    def await_ready(self) -> OldBroker:
+        """It may have to wait for other nodes, so this looks less often and for longer."""
+        deadline = time.monotonic() + START_DEADLINE_S
+        while "Kafka Server started" not in (text := self._log_from(self._log_offset)):
+            assert self.process is not None and self.process.poll() is None and time.monotonic() < deadline, text
+            time.sleep(0.2)
+        return self
 
     def lose_disk(self) -> None:
         self.kill()

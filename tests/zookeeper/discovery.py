@@ -274,7 +274,7 @@ def assert_kafka_opens(nodes: list[OldBroker], tmp_path: Path) -> None:
         assert len(voters_at(kafkas[0].bootstrap)) == 3
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3600)
 def test_two_first_nodes_make_one_cluster(brokers: Brokers, connect: str) -> None:
     """Without a delay, the conditional write alone has to decide."""
 

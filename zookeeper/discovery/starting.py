@@ -168,9 +168,11 @@ def _with_roster(own: Newcomer, view: View, roster: Roster) -> Decision:
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
     """Tells whether the waiting nodes without an id may be these voters with empty disks."""
-    present = {each.node_id for each in everyone}
+    # A node that has just got its id does not show it yet, but the roster has its directory.
+    by_directory = {member.directory: each for each, member in roster.members.items()}
+    present = [by_directory.get(each.directory, each.node_id) for each in everyone]
     generated = {each for each, member in roster.members.items() if member.is_generated}
-    return voters <= generated - present and sum(each.node_id is None for each in everyone) >= len(voters)
+    return voters <= generated - set(present) and present.count(None) >= len(voters)
 
 
 def _founded(own: Newcomer, view: View, old: Roster | None) -> Found:

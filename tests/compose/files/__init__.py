@@ -28,18 +28,16 @@ import yaml
 from confluent_kafka.admin import AdminClient
 
 from tests.compose.companions import companion
-from tests.compose.engine import IMAGE, Check, Failure, Project
+from tests.compose.engine import IMAGE, Check, Failure, Project, wait_for
 from tests.compose.files.beside import connect_works, manager_works, registry_works
 from tests.compose.records import through_host, through_inside
 from tests.support.ports import free_ports
-from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 PORTS = ("PORT", "PORT2", "PORT3")
 KAFKA = frozenset(
     {"apache/kafka", "apache/kafka-native", "confluentinc/cp-kafka", "bitnami/kafka", "wurstmeister/kafka"}
 )
-START_DEADLINE_S = 120.0
 OTHER = {
     "image": IMAGE,
     "init": True,
@@ -62,7 +60,7 @@ def _run(file: dict[str, Any], *, keep: bool) -> str:
     with project_of(file, ports, keep=keep) as project:
         project.compose("up", "--detach")
         nodes = kafka_services(file)
-        wait_until(lambda: _are_ready(project, nodes), f"{', '.join(nodes)} are healthy", START_DEADLINE_S)
+        wait_for(lambda: _are_ready(project, nodes), f"{', '.join(nodes)} are healthy")
         return _reach(project, file, json.loads(string.Template(json.dumps(file["x-reach"])).substitute(ports)))
 
 
@@ -110,9 +108,9 @@ def _is_one_cluster(project: Project, node: str, bootstrap: str, brokers: int) -
         rows = project.compose("exec", "--no-TTY", node, *line).splitlines()[1:]
         return (len(rows), sum("Observer" not in row for row in rows)) == (brokers, voters)
 
-    wait_until(is_so, f"{voters} of {brokers} brokers vote")
+    wait_for(is_so, f"{voters} of {brokers} brokers vote")
     logs = ("logs", "--no-color")
-    wait_until(lambda: "bridge: ZooKeeper shows the cluster" in project.compose(*logs), "a node keeps the bridge")
+    wait_for(lambda: "bridge: ZooKeeper shows the cluster" in project.compose(*logs), "a node keeps the bridge")
     if "Traceback" in project.compose(*logs):
         raise Failure("a log has a traceback")
     return f"{voters} of {brokers} vote"

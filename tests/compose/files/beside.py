@@ -6,11 +6,9 @@ import json
 import urllib.request
 from typing import Any
 
-from tests.compose.engine import Failure, Project
+from tests.compose.engine import Failure, Project, wait_for
 from tests.compose.records import FROM_INSIDE
-from tests.support.waiting import wait_until
 
-DEADLINE_S = 240.0
 FROM_MANAGER = "from-the-manager"
 
 
@@ -28,7 +26,7 @@ def _answer(url: str, body: object = None) -> Any:
 
 def registry_works(address: str) -> str:
     url = f"http://{address}/subjects"
-    wait_until(lambda: _answer(f"{url}/a-value/versions", {"schema": '"string"'}), "a schema is taken", DEADLINE_S)
+    wait_for(lambda: _answer(f"{url}/a-value/versions", {"schema": '"string"'}), "a schema is taken")
     if _answer(url) != ["a-value"]:
         raise Failure(f"the registry has the subjects {_answer(url)}")
     return "the registry takes a schema"
@@ -37,7 +35,7 @@ def registry_works(address: str) -> str:
 def connect_works(address: str) -> str:
     """A worker is healthy once it has read its three topics and joined its group."""
     url = f"http://{address}/health"
-    wait_until(lambda: (_answer(url) or {}).get("status") == "healthy", "Connect is healthy", DEADLINE_S)
+    wait_for(lambda: (_answer(url) or {}).get("status") == "healthy", "Connect is healthy")
     return "Connect has joined its group"
 
 
@@ -49,8 +47,8 @@ def manager_works(project: Project, service: str, node: str, bootstrap: str, bro
         ids, settings = ask("names\t/brokers/ids", "names\t/config/topics")
         return ids.split(",") if FROM_INSIDE in settings.split(",") and len(ids.split(",")) == brokers else None
 
-    replicas = [int(each) for each in wait_until(shown_ids, "the manager sees all brokers and the topic", DEADLINE_S)]
+    replicas = [int(each) for each in wait_for(shown_ids, "the manager sees all brokers and the topic")]
     ask(f"create\t/brokers/topics/{FROM_MANAGER}\t{json.dumps({'version': 1, 'partitions': {'0': replicas}})}")
     topics = ("exec", "--no-TTY", node, "kafka-topics", "--bootstrap-server", bootstrap, "--list")
-    wait_until(lambda: FROM_MANAGER in project.compose(*topics).split(), "the manager's topic is there")
+    wait_for(lambda: FROM_MANAGER in project.compose(*topics).split(), "the manager's topic is there")
     return "the manager sees the cluster and creates a topic"

@@ -82,6 +82,11 @@ ROWS = {
         View(GENERATED, [empty(None, token="a"), empty(None, token="b")]),
         f"found fresh as 1004 over old after {UNNAMED_DELAYS}",
     ),
+    "the founder does not show its new id yet": (
+        new(None),
+        View(roster(1001), [replace(empty(None), directory="d1001")]),
+        "wait for a leader",
+    ),
     "too few without ids": (new(None), View(GENERATED, [empty(None)]), "wait for a leader"),
     "no id stands in for a written one": (new(None), View(roster(1)), "wait for a leader"),
     "the voters are unknown": (new(1), View(roster()), "wait for a leader of cluster old (voters: unknown)"),
