@@ -109,6 +109,26 @@ class Committed(msgspec.Struct, tag=True):
     group: str
 
 
+class Shares(msgspec.Struct, tag=True):
+    """Asks for the partitions of a share group whose state the node coordinates. The answer is a list of `Share`."""
+
+    group: str
+
+
+class Share(msgspec.Struct):
+    topic: str
+    partition: int
+    start_offset: int
+    """The first offset that is neither accepted nor set aside."""
+    done: list[tuple[int, int]]
+    """The first and last offset of each later run that is."""
+
+
+class ConfigureGroup(msgspec.Struct, tag=True):
+    group: str
+    settings: dict[str, str]
+
+
 class Groups(msgspec.Struct, tag=True):
     """Asks for the groups that the node coordinates."""
 
@@ -155,6 +175,8 @@ Request = (
     | Decode
     | Encode
     | Committed
+    | Shares
+    | ConfigureGroup
     | Groups
     | ActiveController
     | Fault

@@ -1,7 +1,7 @@
 """Consumer groups: which there are, who is in them, and what they have read.
 
-Groups of the newer protocol (KIP-848) and classic ones are described alike. Counterpart: the part of KafkaAdminClient
-about groups.
+All types of group are described in one shape. `share_groups.py` and `streams_groups.py` fill it for theirs, and
+`any_group.py` finds a group of unknown type. Counterpart: the part of KafkaAdminClient about groups.
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ CONSUMER_GROUP_DESCRIBE: Final = 69
 CONSUMER: Final = "consumer"
 """The protocol type of consumers; Connect and others have their own. It is also the name of their newer protocol."""
 CLASSIC: Final = "classic"
+SHARE: Final = "share"
+STREAMS: Final = "streams"
 DEAD: Final = "Dead"
+EMPTY: Final = "Empty"
+NOT_READY: Final = "NotReady"
 _CLASSIC_MEMBER: Final = 0
 
 
@@ -32,6 +36,53 @@ class Listing(NamedTuple):
     protocol: str
     state: str
     type: str
+
+    @property
+    def is_of_consumers(self) -> bool:
+        return self.protocol in (CONSUMER, "")
+
+    @property
+    def reads_topics(self) -> bool:
+        """Other groups only share work, as those of Kafka Connect and of schema registries do."""
+        return self.is_of_consumers or self.type in (SHARE, STREAMS)
+
+
+class Task(NamedTuple):
+    subtopology: str
+    partition: int
+
+    def __str__(self) -> str:
+        return f"{self.subtopology}_{self.partition}"
+
+
+class Tasks(NamedTuple):
+    active: list[Task]
+    standby: list[Task]
+    warmup: list[Task]
+
+
+class Worker(NamedTuple):
+    """The part of a member that only streams groups have."""
+
+    process_id: str
+    topology_epoch: int
+    tasks: Tasks
+    target: Tasks
+
+
+class Topology(NamedTuple):
+    epoch: int
+    inputs: Mapping[str, Sequence[str]]
+    """The topics that each subtopology reads."""
+    sources: Sequence[str]
+    """The topics that users provide."""
+    internal: Sequence[str]
+    """The repartition and changelog topics, which the coordinator creates."""
+    partitions: Mapping[str, int]
+    """The number of partitions of each of these topics that exists."""
+
+    def missing(self, topics: Sequence[str]) -> list[str]:
+        return [topic for topic in topics if topic not in self.partitions]
 
 
 class Member(NamedTuple):
@@ -47,6 +98,11 @@ class Member(NamedTuple):
     """The topics that it asks for by name, as far as the coordinator tells."""
     protocol: str = CLASSIC
     """Members of one group may use both protocols, while its applications change from one to the other."""
+    worker: Worker | None = None
+
+    @property
+    def name(self) -> str:
+        return f"{self.client_id} at {self.host.removeprefix('/')}"
 
 
 class Group(NamedTuple):
@@ -59,16 +115,27 @@ class Group(NamedTuple):
     target_epoch: int | None = None
     is_simple: bool = False
     """Whether it has only offsets, and never had members: its consumers choose their partitions themselves."""
+    type: str = CLASSIC
+    other_protocol: str | None = None
+    """The protocol type of a classic group that reads no topics, such as `connect`."""
+    topology: Topology | None = None
 
 
 class Position(NamedTuple):
     offset: int
     leader_epoch: int
     metadata: str = ""
+    lag: int | None = None
+    """The number of records that a share group has left, where its coordinator reports it."""
 
 
 def list_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
-    """Returns the groups of all brokers, in the order of the brokers' ids; only groups of consumers."""
+    """Returns the groups of consumers, in the order of their ids."""
+    return [each for each in list_all_groups(client, states, types) if each.is_of_consumers]
+
+
+def list_all_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
+    """Returns the groups of every type and protocol, in the order of their ids."""
     from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
     request = ListGroupsRequest(states_filter=sorted(states), types_filter=sorted(types))
@@ -79,19 +146,25 @@ def list_groups(client: Client, states: Collection[str] = (), types: Collection[
             response = client.ask(request, ListGroupsResponse, broker)
             check(response.error_code)
             for each in response.groups:
-                if each.protocol_type in (CONSUMER, ""):
-                    found[each.group_id] = Listing(
-                        each.group_id, each.protocol_type, each.group_state, each.group_type or CLASSIC
-                    )
+                group_type = each.group_type or CLASSIC
+                found[each.group_id] = Listing(each.group_id, each.protocol_type, each.group_state, group_type)
         return [found[group] for group in sorted(found)]
 
     return client.retry(attempt)
 
 
 def describe_group(client: Client, group: str) -> Group:
-    """Returns a group and its members.
+    """Returns a group of consumers and its members.
 
     Raises Refused with GROUP_ID_NOT_FOUND if it is not there. Older clusters say that such a group is DEAD."""
+    found = describe_coordinated(client, group)
+    if found.other_protocol is not None:
+        raise Refused(ErrorCode.INVALID_GROUP_ID, f"GroupId {group} is not a consumer group ({found.other_protocol}).")
+    return found
+
+
+def describe_coordinated(client: Client, group: str) -> Group:
+    """Does as `describe_group` does, and returns classic groups of other protocols too."""
 
     def attempt() -> Group:
         coordinator = client.coordinator(group)
@@ -132,9 +205,8 @@ def _described(client: Client, coordinator: Node, group: str) -> Group:
         )
         for each in found.members
     ]
-    return Group(
-        group, found.group_state, found.assignor_name, coordinator, members, found.group_epoch, found.assignment_epoch
-    )
+    epochs = found.group_epoch, found.assignment_epoch
+    return Group(group, found.group_state, found.assignor_name, coordinator, members, *epochs, type=CONSUMER)
 
 
 def _described_as_classic(client: Client, coordinator: Node, group: str) -> Group:
@@ -143,23 +215,22 @@ def _described_as_classic(client: Client, coordinator: Node, group: str) -> Grou
     request = DescribeGroupsRequest(groups=[group])
     (found,) = client.ask_at(coordinator.address, request, DescribeGroupsResponse).groups
     check(found.error_code, found.error_message, "describe", group=group)
-    if found.protocol_type not in (CONSUMER, ""):
-        raise Refused(
-            ErrorCode.INVALID_GROUP_ID, f"GroupId {group} is not a consumer group ({found.protocol_type or 'unknown'})."
-        )
+    other = None if found.protocol_type in (CONSUMER, "") else found.protocol_type
     members = [
         Member(
             each.member_id,
             each.group_instance_id,
             each.client_id,
             each.client_host,
-            assigned_in(each.member_assignment),
-            subscribed=subscribed_in(each.member_metadata),
+            [] if other else assigned_in(each.member_assignment),
+            subscribed=[] if other else subscribed_in(each.member_metadata),
         )
         for each in found.members
     ]
     is_simple = not found.protocol_type and not members
-    return Group(group, found.group_state, found.protocol_data, coordinator, members, is_simple=is_simple)
+    return Group(
+        group, found.group_state, found.protocol_data, coordinator, members, is_simple=is_simple, other_protocol=other
+    )
 
 
 def assigned_in(assignment: bytes) -> list[TopicPartition]:

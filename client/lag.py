@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
+from client.any_group import positions_of
 from client.client import Client
-from client.groups import Group, Member, Position, committed
+from client.groups import SHARE, Group, Member, Position
 from client.offsets import EARLIEST, LATEST, leaders, list_offsets
 from protocol.ids import TopicPartition
 
@@ -18,13 +19,18 @@ class Reach(NamedTuple):
     end: int | None
     """The end of the log; None where nobody tells."""
     member: Member | None
+    """None in a share group, where no member has a partition for itself."""
     start: int | None = None
     """The start of the log, where it was asked for."""
+    sharers: Sequence[Member] = ()
+    """The members of a share group that read the partition."""
 
     @property
     def lag(self) -> int | None:
         """How many records are left; None where nobody knows. Without a position that depends on auto.offset.reset of
         whoever reads next, unless there are no records."""
+        if self.position is not None and self.position.lag is not None:
+            return self.position.lag
         if self.end is None:
             return None
         if self.position is None:
@@ -35,10 +41,11 @@ class Reach(NamedTuple):
 def reach_of(client: Client, group: Group) -> list[Reach]:
     """Returns the partitions of each member, from the one that has most, and then those that nobody reads and the group
     has read: what Kafka's command shows."""
-    positions = committed(client, group.id)
+    positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
         (member, sorted(member.assignment))
         for member in sorted(group.members, key=lambda member: -len(member.assignment))
+        if group.type != SHARE
     ]
     owned = {partition for _, partitions in owners for partition in partitions}
     owners.append((None, sorted(positions.keys() - owned)))
@@ -59,7 +66,16 @@ def whole_reach_of(client: Client, group: Group) -> list[Reach]:
     ends = list_offsets(client, dict.fromkeys(others, LATEST))
     reach += [Reach(each, None, ends[each].offset if each in ends else None, None) for each in others]
     starts = list_offsets(client, {each.partition: EARLIEST for each in reach if each.position is None})
-    return [each._replace(start=starts[each.partition].offset) if each.partition in starts else each for each in reach]
+    reach = [each._replace(start=starts[each.partition].offset) if each.partition in starts else each for each in reach]
+    return _with_sharers(reach, group.members) if group.type == SHARE else reach
+
+
+def _with_sharers(reach: Sequence[Reach], members: Sequence[Member]) -> list[Reach]:
+    sharers: dict[TopicPartition, list[Member]] = {}
+    for member in members:
+        for partition in member.assignment:
+            sharers.setdefault(partition, []).append(member)
+    return [each._replace(sharers=sharers.get(each.partition, ())) for each in reach]
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:

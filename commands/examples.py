@@ -32,6 +32,7 @@ topic alter orders -c retention.ms=86400000
 produce orders '{"total": 12}' -k alice -H trace=abc
 consume orders -o -10 -e -f '%T{iso} %k %v\n'
 consume orders -g readers -n 2
+consume orders --queue workers -n 2
 group list
 group describe readers
 group seek readers --to start
@@ -103,6 +104,10 @@ kafka-console-producer --bootstrap-server localhost:9092 --topic payments < paym
 kafka-console-consumer --bootstrap-server localhost:9092 --topic payments --from-beginning --max-messages 1
 kafka-get-offsets --bootstrap-server localhost:9092 --topic payments
 kafka-consumer-groups --bootstrap-server localhost:9092 --describe --all-groups
+kafka-console-share-consumer --bootstrap-server localhost:9092 --topic payments --group payers --timeout-ms 500
+kafka-share-groups --bootstrap-server localhost:9092 --describe --all-groups
+kafka-streams-groups --bootstrap-server localhost:9092 --list --state
+kafka-groups --bootstrap-server localhost:9092 --list
 kafka-configs --bootstrap-server localhost:9092 --alter --topic payments --add-config retention.ms=86400000
 kafka-acls --bootstrap-server localhost:9092 --add --allow-principal User:alice --operation Read --topic payments
 kafka-broker-api-versions --bootstrap-server localhost:9092

@@ -20,6 +20,8 @@ class Entry(NamedTuple):
     """None where the line holds for whatever group is meant."""
     partition: TopicPartition
     offset: int
+    type: object = None
+    """The type of the group, where the file names it."""
 
 
 def read_offsets(file: str) -> list[Entry]:
@@ -93,7 +95,7 @@ def _from_json(file: str, text: str) -> Iterator[Entry]:
             raise ClientError(f"{file}: object {number}: topic and group must be texts")
         if not all(type(each) in (int, float) and each >= 0 and each % 1 == 0 for each in (partition, offset)):
             raise ClientError(f"{file}: object {number}: partition and offset must be numbers")
-        yield Entry(entry.group, TopicPartition(topic, int(partition)), int(offset))
+        yield Entry(entry.group, TopicPartition(topic, int(partition)), int(offset), found.get("type"))
 
 
 def _objects(file: str, text: str) -> Iterator[Any]:

@@ -18,6 +18,7 @@ from typing import Any, Final, NoReturn, TypeVar
 from barnabas.node_messages import (
     ClearFaults,
     Committed,
+    ConfigureGroup,
     CreateTopic,
     Decode,
     Encode,
@@ -27,6 +28,8 @@ from barnabas.node_messages import (
     Produce,
     Read,
     Record,
+    Share,
+    Shares,
     Topics,
 )
 from barnabas.testing.arguments import checked, encoded, header_pairs, setting_texts
@@ -160,24 +163,36 @@ class Helpers(ABC):
     # Groups.
 
     @checked
+    def configure_group(self, group: str, config: Mapping[str, str]) -> None:
+        """Sets keys of groups, such as `share.auto.offset.reset`. The group need not exist yet."""
+        request = ConfigureGroup(group, setting_texts(config))
+        for member in self._members or [self._first]:  # Each node answers once it has the change itself.
+            member.process.ask(request)
+
+    @checked
     def committed(self, group: str) -> dict[tuple[str, int], int]:
         """Returns the offsets that a group has committed, by topic and partition. They are of the records that come
-        next."""
+        next. Those of a share group are the first that are neither accepted nor set aside."""
+        if shares := self._shares(group):
+            return {partition: share.start_offset for partition, share in shares.items()}
         return _retried(lambda: self._committed(group), f"no node coordinates group {group}")
 
     @checked
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
         """Returns how many records a group has not committed yet, by topic and partition.
 
-        That is for the topics of which it has committed something, or for `topic`."""
+        That is for the topics of which it has committed something, or for `topic`. A share group is done with a record
+        once it is accepted or set aside."""
         committed = self.committed(group)
+        done = {partition: share.done for partition, share in self._shares(group).items()}
         topics = {name for name, _ in committed} if topic is None else {topic}
         lag: dict[tuple[str, int], int] = {}
         for name in sorted(topics):
             offsets = {partition: committed.get((name, partition), 0) for partition in self._leaders(name)}
             lag.update({(name, partition): 0 for partition in offsets})
             for record in self._records(name, offsets):
-                lag[name, record.partition] += 1
+                runs = done.get((name, record.partition), ())
+                lag[name, record.partition] += not any(first <= record.offset <= last for first, last in runs)
         return lag
 
     def wait_until_consumed(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
@@ -291,6 +306,10 @@ class Helpers(ABC):
             return sorted(records, key=lambda record: (record.partition, record.offset))
 
         return _retried(read, f"the leaders of topic {topic} keep changing")
+
+    def _shares(self, group: str) -> dict[tuple[str, int], Share]:
+        found = (share for member in self._members for share in member.process.ask(Shares(group), list[Share]))
+        return dict(sorted({(share.topic, share.partition): share for share in found}.items()))
 
     def _committed(self, group: str) -> dict[tuple[str, int], int] | None:
         for member in self._members or [self._first]:

@@ -9,6 +9,7 @@ from barnabas.node_messages import (
     ActiveController,
     ClearFaults,
     Committed,
+    ConfigureGroup,
     CreateTopic,
     Cut,
     Decode,
@@ -20,6 +21,7 @@ from barnabas.node_messages import (
     Read,
     Request,
     Reset,
+    Shares,
     Start,
     Stop,
     Topics,
@@ -32,6 +34,7 @@ from broker.testing.faults import Faults
 from broker.testing.links import LinkLoop
 from broker.testing.requests import OwnRequests
 from broker.testing.reset import Resetting
+from broker.testing.shares import shares
 from broker.testing.unsynced_files import UnsyncedFiles
 from broker.web.gateway import GatewayDoor
 from config.node_config import NodeConfig
@@ -110,6 +113,10 @@ class TestedNode:
                 return await self._environment.executor.lane("schemas").run(converted, request)
             case Committed():
                 return await self._requests.committed(request)
+            case Shares():
+                return shares(self.node, request.group)
+            case ConfigureGroup():
+                return await self._requests.configure_group(request)
             case Groups():
                 return await self._requests.groups()
             case ActiveController():

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from barnabas.node_messages import Committed, CreateTopic, Leaders, Produce, Read, Record
+from barnabas.node_messages import Committed, ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
 from broker.environment.environment import Environment
 from broker.metadata.cache import MetadataCache
+from broker.metadata.image import ResourceType
 from broker.network.peer import Peer, PeerSettings
 from broker.testing.visible import visible_records
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.fetch import FetchRequest
+from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from protocol.messages.list_groups import ListGroupsRequest
 from protocol.messages.offset_fetch import OffsetFetchRequest
 from protocol.messages.produce import ProduceRequest
@@ -145,6 +147,15 @@ class OwnRequests:
             for partition in topic.partitions
             if partition.committed_offset >= 0
         ]
+
+    async def configure_group(self, asked: ConfigureGroup) -> None:
+        """Raises ApiError."""
+        request = IncrementalAlterConfigsRequest
+        configs = [request.AlterableConfig(name=key, value=value) for key, value in asked.settings.items()]
+        resource = request.AlterConfigsResource(ResourceType.GROUP, asked.group, configs)
+        [result] = (await self._ask(request(resources=[resource]))).responses
+        if result.error_code:
+            raise ApiError(ErrorCode(result.error_code), result.error_message)
 
     async def groups(self) -> list[str]:
         return [group.group_id for group in (await self._ask(ListGroupsRequest())).groups]

@@ -5,6 +5,8 @@
     replicas               those of partitions led here that are not in sync: since when, and how far they are
     uncleanable            logs that could not be compacted when that was last tried, and why
     rebalances             of groups coordinated here: when the last one began, and why
+    not_ready              streams groups coordinated here that are not ready, and why
+    queues                 share partitions led here: their records in flight (`queues.py`)
 
 Nothing is kept for it but a few values beside each group and each replica. Whoever reaches the port may read it, so the
 ids of members are cut: a whole one is what a member proves itself with.
@@ -23,6 +25,7 @@ from typing import TYPE_CHECKING, Any, Final
 from broker.environment.environment import Clock, thread_cpu_s
 from broker.replication.replica import Replica
 from broker.web.metrics.page import Slices
+from broker.web.queues import queues
 
 if TYPE_CHECKING:
     from broker.node.node import Node
@@ -48,7 +51,8 @@ async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes]
             {"topic": replica.topic_partition.topic, "partition": replica.topic_partition.partition, "reason": reason}
             for replica, reason in islice(node.broker.log_cleaner.causes.items(), UNCLEANABLE_MAX)
         ]
-        found["rebalances"] = await _rebalances(node, slices)
+        found["rebalances"], found["not_ready"] = await _groups(node, slices)
+        found["queues"] = await queues(node, clock.wall_ms(), slices)
     body = json.dumps(found).encode()
     slices.end()
     return [body], slices.worked_s
@@ -89,15 +93,20 @@ def _out_of_sync(replica: Replica, offset_ms: float) -> list[dict[str, Any]]:
     ]
 
 
-async def _rebalances(node: Node, slices: Slices) -> dict[str, dict[str, Any]]:
+async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]], dict[str, str]]:
+    """Returns the last rebalances, and the problems of streams groups."""
     found: dict[str, dict[str, Any]] = {}
+    not_ready: dict[str, str] = {}
     for shard in node.broker.groups.active_shards():
         for group in shard.with_members():
             if group.last_rebalance is not None and len(found) < GROUPS_MAX:
                 at_ms, reason = group.last_rebalance
                 found[group.group_id] = {"at_ms": at_ms, "reason": without_ids(reason)}
+            problem = getattr(group, "problem", None)  # A node without streams groups does not import their class.
+            if problem is not None and len(not_ready) < GROUPS_MAX:
+                not_ready[group.group_id] = problem.detail
             await slices.pause()
-    return found
+    return found, not_ready
 
 
 def without_ids(text: str) -> str:

@@ -69,9 +69,9 @@ def names_in(client: Client, kind: str) -> Collection[str]:
         case "broker":
             return [str(node) for node in client.retry(client.view).nodes]
         case "group":
-            from client.groups import list_groups
+            from client.groups import list_all_groups
 
-            return [group.id for group in list_groups(client)]
+            return [group.id for group in list_all_groups(client)]
         case "partition":
             from client.topics import all_topics
 

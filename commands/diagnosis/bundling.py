@@ -20,10 +20,10 @@ import msgspec
 
 from barnabas import __version__
 from client.addresses import Address
+from client.any_group import find_group, positions_of
 from client.client import Client
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, name_of
-from client.groups import describe_group
 from client.log_dirs import describe_log_dirs
 from client.settings import Settings
 from client.transactions import list_transactions
@@ -33,7 +33,6 @@ from commands.diagnosis.group_looks import states_of
 from commands.diagnosis.hiding import Hiding
 from commands.diagnosis.node_pages import NodePage, get
 from commands.diagnosis.snapshot import Broker, Outcome
-from commands.diagnosis.watching import positions_of
 from commands.terminal.quantities import counted
 from config.definition import ConfigError
 from config.property_file import read_properties
@@ -219,12 +218,15 @@ def _groups(client: Client, brokers: list[int]) -> dict[str, Any]:
     for group in sorted(states)[:GROUPS_MAX]:
         found[group] = {"state": states[group]}
         try:
-            described = describe_group(client, group)
-            positions = positions_of(client, described.coordinator.id, [group]).get(group, {})
+            described = find_group(client, group)
+            if described is None:
+                continue
+            positions = positions_of(client, group, described.type)
         except ClientError as error:
             found[group]["error"] = str(error)
             continue
         found[group] |= {
+            "type": described.type,
             "coordinator": described.coordinator.id,
             "assignor": described.assignor,
             "members": [
@@ -236,7 +238,7 @@ def _groups(client: Client, brokers: list[int]) -> dict[str, Any]:
                 }
                 for each in described.members
             ],
-            "positions": {str(partition): offset for partition, offset in positions.items()},
+            "positions": {str(partition): each.offset for partition, each in positions.items()},
         }
     return found
 

@@ -51,6 +51,7 @@ CONFIGS: Final = frozenset(
     {
         "offsets.topic.replication.factor",
         "transaction.state.log.replication.factor",
+        "share.coordinator.state.topic.replication.factor",
         "min.insync.replicas",
         "metrics.port",
         "metrics.host",

@@ -1,14 +1,14 @@
 """Who came and who went when groups rebalanced, from what their coordinators have written to `__consumer_offsets`.
 
 A coordinator writes a record for each generation of a classic group, with its members; for a group of the newer
-protocol (KIP-848) a record for each member that comes or goes, and one for the new epoch behind them. So Apache
-Kafka's clusters tell this as well, as far back as the log reaches. Whether a member has left or has fallen silent is
-not written."""
+protocol (KIP-848), a share group or a streams group a record for each member that comes or goes, and one for the new
+epoch behind them. So Apache Kafka's clusters tell this as well, as far back as the log reaches. Whether a member has
+left or has fallen silent is not written."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from protocol.coordinator.group import (
     ConsumerGroupMemberMetadataKey,
@@ -19,11 +19,27 @@ from protocol.coordinator.group import (
     GroupMetadataValue,
 )
 from protocol.coordinator.serde import GROUP_RECORDS
+from protocol.coordinator.share_group import (
+    ShareGroupMemberMetadataKey,
+    ShareGroupMemberMetadataValue,
+    ShareGroupMetadataKey,
+    ShareGroupMetadataValue,
+)
+from protocol.coordinator.streams_group import (
+    StreamsGroupMemberMetadataKey,
+    StreamsGroupMemberMetadataValue,
+    StreamsGroupMetadataKey,
+    StreamsGroupMetadataValue,
+)
 from protocol.errors import DecodeError
 from protocol.records.record import Record
 from protocol.schema import Message
 
-_TYPES = frozenset({2, 3, 5})
+_TYPES = frozenset({2, 3, 5, 10, 11, 17, 19})
+_MEMBER_KEYS: Final = (ConsumerGroupMemberMetadataKey, ShareGroupMemberMetadataKey, StreamsGroupMemberMetadataKey)
+_MEMBERS: Final = (ConsumerGroupMemberMetadataValue, ShareGroupMemberMetadataValue, StreamsGroupMemberMetadataValue)
+_EPOCH_KEYS: Final = (ConsumerGroupMetadataKey, ShareGroupMetadataKey, StreamsGroupMetadataKey)
+_EPOCHS: Final = (ConsumerGroupMetadataValue, ShareGroupMetadataValue, StreamsGroupMetadataValue)
 
 
 class Member(NamedTuple):
@@ -47,6 +63,8 @@ class Rebalance(NamedTuple):
     """None where nothing before it is known to compare with; the same goes for `left`."""
     left: list[Member] | None
     members: int
+    is_harmless: bool = False
+    """Members of a share group give nothing up, so none of them stops."""
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
@@ -68,21 +86,20 @@ def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
                     yield _classic(key.group, record.timestamp, before, value)
             else:
                 classic.pop(key.group, None)
-        elif isinstance(key, ConsumerGroupMemberMetadataKey):
+        elif isinstance(key, _MEMBER_KEYS):
             known = members.setdefault(key.group_id, {})
             joined, left = changes.setdefault(key.group_id, ([], []))
-            if isinstance(value, ConsumerGroupMemberMetadataValue):
-                member = Member(key.member_id, value.client_id, value.client_host, value.instance_id)
+            if isinstance(value, _MEMBERS):
+                member = Member(key.member_id, value.client_id, value.client_host, getattr(value, "instance_id", None))
                 if key.member_id not in known:
                     joined.append(member)
                 known[key.member_id] = member
             else:
                 left.append(known.pop(key.member_id, Member(key.member_id, key.member_id, "", None)))
-        elif isinstance(key, ConsumerGroupMetadataKey) and isinstance(value, ConsumerGroupMetadataValue):
+        elif isinstance(key, _EPOCH_KEYS) and isinstance(value, _EPOCHS):
             joined, left = changes.pop(key.group_id, ([], []))
-            yield Rebalance(
-                key.group_id, value.epoch, record.timestamp, joined, left, len(members.get(key.group_id, {}))
-            )
+            count, is_shared = len(members.get(key.group_id, {})), isinstance(key, ShareGroupMetadataKey)
+            yield Rebalance(key.group_id, value.epoch, record.timestamp, joined, left, count, is_shared)
 
 
 def _classic(group: str, timestamp_ms: int, before: GroupMetadataValue | None, value: GroupMetadataValue) -> Rebalance:

@@ -7,10 +7,13 @@ import time
 from collections import defaultdict
 from typing import Final
 
+from client.any_group import find_of_type
 from client.client import Client
 from client.errors import ClientError, check
+from client.groups import NOT_READY, SHARE, STREAMS
 from client.offsets import EARLIEST, LATEST, Offset, offsets_from
 from client.tail import tail
+from commands.diagnosis.explaining.streams import why_not_ready
 from commands.diagnosis.group_history import Rebalance, rebalances
 from commands.diagnosis.snapshot import Group, Outcome, Snapshot
 from protocol.ids import TopicPartition
@@ -18,6 +21,7 @@ from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 OFFSETS_TOPIC: Final = "__consumer_offsets"
 RESTLESS: Final = frozenset({"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"})
+_WATCHED: Final = RESTLESS | {NOT_READY}
 RECENT_MS: Final = 10 * 60 * 1000
 RECORDS: Final = 2_000
 BYTES_MAX: Final = 512 << 10
@@ -36,31 +40,40 @@ def look_at_groups(client: Client, snapshot: Snapshot) -> None:
         groups[group] = Group(
             id=group, generations=len(recent), minutes=round(max(minutes, 0.0), 1), why=_why(recent[-1])
         )
-    for group, (states, seconds) in _restless(client, snapshot).items():
+    brokers = [each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS]
+    listed = client.retry(lambda: _listed(client, brokers))
+    snapshot.has_share_groups = any(each.group_type == SHARE for each in listed)
+    for group, (states, seconds) in _restless(client, brokers, listed).items():
         found = groups.setdefault(group, Group(id=group))
         found.states, found.seconds = states, seconds
+        if states[-1] == NOT_READY and (described := find_of_type(client, group, STREAMS)) and described.topology:
+            found.not_ready = why_not_ready(described.topology)
     snapshot.groups = [groups[group] for group in sorted(groups)]
 
 
 def states_of(client: Client, brokers: list[int]) -> dict[str, str]:
     """Returns the states of all groups."""
-    found: dict[str, str] = {}
+    return {each.group_id: each.group_state for each in _listed(client, brokers)}
+
+
+def _listed(client: Client, brokers: list[int]) -> list[ListGroupsResponse.ListedGroup]:
+    found = []
     for broker in brokers:
         response = client.ask(ListGroupsRequest(), ListGroupsResponse, broker)
         check(response.error_code)
-        found |= {each.group_id: each.group_state for each in response.groups}
+        found += response.groups
     return found
 
 
-def _restless(client: Client, snapshot: Snapshot) -> dict[str, tuple[list[str], float]]:
-    """Watches the groups that are rebalancing at the first look, until all of them have come to rest or LOOK_S is
-    over."""
-    brokers = [each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS]
-    states = client.retry(lambda: states_of(client, brokers))
-    watched = {group: [state] for group, state in states.items() if state in RESTLESS}
+def _restless(
+    client: Client, brokers: list[int], listed: list[ListGroupsResponse.ListedGroup]
+) -> dict[str, tuple[list[str], float]]:
+    """Watches the groups that are rebalancing or not ready at the first look, until all of them have come to rest or
+    LOOK_S is over."""
+    watched = {each.group_id: [each.group_state] for each in listed if each.group_state in _WATCHED}
     watched = dict(list(watched.items())[:LOOKED_AT_MAX])
     begun_s = time.monotonic()
-    while any(seen[-1] in RESTLESS for seen in watched.values()) and time.monotonic() - begun_s < LOOK_S:
+    while any(seen[-1] in _WATCHED for seen in watched.values()) and time.monotonic() - begun_s < LOOK_S:
         time.sleep(PAUSE_S)
         states = client.retry(lambda: states_of(client, brokers))
         for group, seen in watched.items():
@@ -82,7 +95,7 @@ def _recent_rebalances(client: Client, snapshot: Snapshot) -> dict[str, list[Reb
     for leader, partitions in leaders.items():
         for partition in partitions:
             for rebalance in recent_rebalances(client, leader, partition):
-                if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS:
+                if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS and not rebalance.is_harmless:
                     found[rebalance.group].append(rebalance)
     return found
 

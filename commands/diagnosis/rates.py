@@ -16,10 +16,13 @@ class Look(NamedTuple):
     at_s: float
     ends: dict[TopicPartition, int]
     positions: dict[str, dict[TopicPartition, int]]
-    """The positions of each group, of this look or an earlier one."""
+    """The positions of each group, of this look or an earlier one. A share group's are as far from the ends as its lag
+    says, because records behind its start offsets may be done."""
     states: dict[str, str]
     silent: dict[int, str]
     """The brokers that did not answer, and why."""
+    types: Mapping[str, str] = {}
+    """The type of each group."""
 
 
 class TopicRate(NamedTuple):

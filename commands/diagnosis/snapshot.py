@@ -170,6 +170,8 @@ class Group(Struct):
     seconds: float = 0.0
     why: str = ""
     """What its coordinator says of the last rebalance, where it tells."""
+    not_ready: str = ""
+    """Why a streams group was still not ready at the last look."""
 
 
 class Snapshot(Struct):
@@ -190,6 +192,7 @@ class Snapshot(Struct):
     uncleanable: list[Uncleanable] = []
     transactions: list[OpenTransaction] = []
     groups: list[Group] = []
+    has_share_groups: bool = False
     unknown: dict[str, str] = {}
     """Why a part could not be looked at, by its name."""
 

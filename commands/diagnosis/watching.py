@@ -8,16 +8,19 @@ asked anew every few looks, and after a failure.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from client.client import Client
 from client.errors import ClientError, Unsupported, check
+from client.groups import SHARE
 from client.offsets import LATEST, offsets_from
+from client.share_groups import offsets_request, positions_in
 from commands.diagnosis.gathering import ask_metadata, brokers_of, topics_of
 from commands.diagnosis.rates import Look
 from commands.diagnosis.snapshot import Snapshot
 from protocol.ids import TopicPartition
+from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
@@ -37,6 +40,7 @@ class Watch:
         self._groups: dict[str, tuple[int, str]] = {}
         """The coordinator and the state of each group."""
         self._positions: dict[str, dict[TopicPartition, int]] = {}
+        self._types: dict[str, str] = {}
         self._turn = 0
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics, as the last metadata had them."""
@@ -54,11 +58,11 @@ class Watch:
                 ends |= {each: told.offset for each, told in offsets_from(self._client, leader, wanted).items()}
             except ClientError as error:
                 silent[leader] = str(error)
-        self._read_positions(silent)
+        self._read_positions(ends, silent)
         if silent:
             self._looks = 0
         states = {group: state for group, (_, state) in self._groups.items()}
-        return Look(at_s, ends, dict(self._positions), states, silent)
+        return Look(at_s, ends, dict(self._positions), states, silent, self._types)
 
     def _refresh(self) -> None:
         response = self._client.retry(lambda: ask_metadata(self._client))
@@ -71,16 +75,18 @@ class Watch:
                     leaders[each.leader][TopicPartition(topic.name, each.number)] = LATEST
         self._leaders = dict(leaders)
         groups: dict[str, tuple[int, str]] = {}
+        self._types = {}
         for broker in self.snapshot.brokers:
             try:
                 told = self._client.ask(ListGroupsRequest(), ListGroupsResponse, broker.id)
             except ClientError:
                 continue  # It is told as silent where it leads anything.
             groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
+            self._types |= {each.group_id: each.group_type for each in told.groups}
         self._groups = groups
         self._positions = {group: each for group, each in self._positions.items() if group in groups}
 
-    def _read_positions(self, silent: dict[int, str]) -> None:
+    def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
         """Reads the positions of the next portion of the groups."""
         names = sorted(self._groups)
         start = self._turn if self._turn < len(names) else 0
@@ -91,13 +97,30 @@ class Watch:
             by_coordinator[self._groups[group][0]].append(group)
         for broker, groups in by_coordinator.items():
             if broker not in silent:
+                shared = [group for group in groups if self._types[group] == SHARE]
+                others = [group for group in groups if self._types[group] != SHARE]
                 try:
-                    self._positions |= positions_of(self._client, broker, groups)
+                    self._positions |= _positions_of(self._client, broker, others) if others else {}
+                    self._positions |= _share_positions(self._client, broker, shared, ends) if shared else {}
                 except ClientError as error:
                     silent[broker] = str(error)
 
 
-def positions_of(client: Client, broker: int, groups: list[str]) -> dict[str, dict[TopicPartition, int]]:
+def _share_positions(
+    client: Client, broker: int, groups: list[str], ends: Mapping[TopicPartition, int]
+) -> dict[str, dict[TopicPartition, int]]:
+    return {
+        found.group_id: {
+            partition: each.offset if each.lag is None or partition not in ends else ends[partition] - each.lag
+            for partition, each in positions_in(found).items()
+            if each is not None
+        }
+        for found in client.ask(offsets_request(groups), DescribeShareGroupOffsetsResponse, broker).groups
+        if not found.error_code
+    }
+
+
+def _positions_of(client: Client, broker: int, groups: list[str]) -> dict[str, dict[TopicPartition, int]]:
     """Returns the positions of groups that one broker coordinates. Groups that it refuses to tell of are left out."""
     make = OffsetFetchRequest.OffsetFetchRequestGroup
     try:

@@ -12,7 +12,7 @@ from client.client import Client
 from client.configs import Entry, Resource, alter_configs, config_resources, describe_configs
 from client.errors import ClientError
 from client.escaping import escape
-from client.groups import list_groups
+from client.groups import list_all_groups
 from client.topics import topic_names
 from commands.kafka import quota_configs
 from commands.kafka.connecting import open_client, read_properties
@@ -185,7 +185,7 @@ def _names(client: Client, kind: str) -> Iterable[str]:
         case "topics":
             return topic_names(client)
         case "groups":
-            return [group.id for group in list_groups(client)]
+            return [group.id for group in list_all_groups(client) if group.reads_topics]
         case "client-metrics":
             return config_resources(client)
     return [*map(str, sorted(client.retry(client.view).nodes)), DEFAULT]

@@ -9,7 +9,7 @@ from typing import Final
 from client.client import Client
 from client.errors import ClientError, Refused
 from client.escaping import escape
-from client.groups import CONSUMER, DEAD, Group, describe_group
+from client.groups import CONSUMER, DEAD, EMPTY, Group, describe_group
 from client.lag import reach_of
 from commands.kafka.java_errors import exception
 from commands.kafka.options import Parsed
@@ -17,7 +17,6 @@ from commands.kafka.tables import MISSING, Column, lines, print_apart
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
-EMPTY: Final = "Empty"
 STABLE: Final = "Stable"
 
 
@@ -100,8 +99,8 @@ def _members(group: Group, is_verbose: bool) -> list[str]:
     for member in group.members:
         details: tuple[object, ...] = ("",)
         if is_verbose:
-            target = _partitions(member.target or ())
-            details = (member.epoch, _partitions(member.assignment), group.target_epoch, target)
+            target = assignment_text(member.target or ())
+            details = (member.epoch, assignment_text(member.assignment), group.target_epoch, target)
             details += (str(member.protocol == CONSUMER).lower(),) if has_both else ()
         instance = [member.instance_id or ""] if has_instances else []
         count = len(member.assignment)
@@ -121,7 +120,7 @@ def _state(group: Group, is_verbose: bool) -> list[str]:
     return lines(columns, [row])
 
 
-def _partitions(partitions: Iterable[TopicPartition]) -> str | None:
+def assignment_text(partitions: Iterable[TopicPartition]) -> str | None:
     """`a:0,1;b:2`."""
     by_topic: dict[str, list[int]] = {}
     for topic, partition in sorted(partitions):

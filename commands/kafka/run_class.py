@@ -21,11 +21,15 @@ COMMANDS: Final = {
     "ConfigCommand": "kafka-configs",
     "ConsoleConsumer": "kafka-console-consumer",
     "ConsoleProducer": "kafka-console-producer",
+    "ConsoleShareConsumer": "kafka-console-share-consumer",
     "ConsumerGroupCommand": "kafka-consumer-groups",
     "DumpLogSegments": "kafka-dump-log",
     "GetOffsetShell": "kafka-get-offsets",
+    "GroupsCommand": "kafka-groups",
     "MetadataQuorumCommand": "kafka-metadata-quorum",
+    "ShareGroupCommand": "kafka-share-groups",
     "StorageTool": "kafka-storage",
+    "StreamsGroupCommand": "kafka-streams-groups",
     "TopicCommand": "kafka-topics",
 }
 

@@ -21,6 +21,9 @@ Self = TypeVar("Self", bound="Records")
 class Records:
     """Records of a partition that follow each other. Each column is made when it is asked for."""
 
+    deliveries: int | None = None
+    """How often a share group has delivered them, with this time."""
+
     def __init__(self, partition: TopicPartition, timestamp_type: int, items: Sequence[Any]) -> None:
         self.partition = partition
         self.timestamp_type = timestamp_type
@@ -32,7 +35,8 @@ class Records:
     def __iter__(self) -> Iterator[Record]:
         topic, partition = self.partition
         columns = (self.timestamps(), self.keys(), self.values(), self.headers())
-        return map(Record, repeat(partition), self.offsets(), repeat(self.timestamp_type), *columns, repeat(topic))
+        same = repeat(topic), repeat(self.deliveries)
+        return map(Record, repeat(partition), self.offsets(), repeat(self.timestamp_type), *columns, *same)
 
     def part(self: Self, start: int, end: int | None = None) -> Self:
         if start == 0 and (end is None or end >= len(self._items)):

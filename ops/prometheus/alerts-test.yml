@@ -28,6 +28,7 @@ tests:
       - {series: 'barnabas_request_exceptions_total{job="barnabas", instance="n1", request="Fetch"}', values: "0x20 1x20"}
       - {series: 'barnabas_metrics_dropped_samples{job="barnabas", instance="n1"}', values: "0x20 7x20"}
       - {series: 'kafka_consumergroup_lag{job="barnabas", instance="n1", consumergroup="g", topic="t", partition="0"}', values: "10x20 2000x20"}
+      - {series: 'barnabas_share_group_lag{job="barnabas", instance="n1", group="g", topic="t", partition="0"}', values: "10x20 2000x20"}
       - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="t", partition="0"}', values: "0+5x20 100x20"}
       - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="__consumer_offsets", partition="0"}', values: "3x40"}
     alert_rule_test:
@@ -151,6 +152,14 @@ tests:
             exp_annotations:
               summary: "A consumer group falls behind"
               description: "Group g is 2000 records behind in a partition of t."
+      - {eval_time: 19m, alertname: TooLargeShareGroupLag}
+      - eval_time: 36m
+        alertname: TooLargeShareGroupLag
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, group: "g", topic: "t"}
+            exp_annotations:
+              summary: "A queue falls behind"
+              description: "Share group g has 2000 records left in a partition of t."
       - {eval_time: 19m, alertname: NoMessageForTooLong}
       - eval_time: 36m
         alertname: NoMessageForTooLong

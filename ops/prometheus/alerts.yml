@@ -102,6 +102,13 @@ groups:
         annotations:
           summary: "Metrics are incomplete"
           description: "{{ $value }} series of partitions or groups had no room on the page of a node."
+      - alert: TooLargeShareGroupLag
+        expr: max without (instance, pod, partition) (barnabas_share_group_lag) > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue falls behind"
+          description: "Share group {{ $labels.group }} has {{ $value }} records left in a partition of {{ $labels.topic }}."
   - name: kafkaExporter
     rules:
       - alert: TooLargeConsumerGroupLag

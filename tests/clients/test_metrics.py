@@ -27,6 +27,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from tests.support.metrics_page import PageSample, samples_of, scrape
 from tests.support.needs import needs_linux
 from tests.support.node import BarnabasNode, running_node
+from tests.support.queues import PATIENT, holding, new_queue
 from tests.support.wire import ask, produce
 
 DEADLINE_S = 60.0
@@ -37,8 +38,8 @@ NO_FIGURES = "other systems tell less of processes and disks"
 @pytest.fixture(scope="module")
 def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasNode, Consumer]]:
     """A node with a topic of three partitions, and a member of a group that has read two thirds of it."""
-    settings = {"log.flush.interval.messages": "5", CLASS: STANDARD, ALLOW_EVERYONE: "true"}
-    with running_node(tmp_path_factory.mktemp("metrics"), settings) as node:
+    settings = {"log.flush.interval.messages": "5", CLASS: STANDARD, ALLOW_EVERYONE: "true", **PATIENT}
+    with running_node(tmp_path_factory.mktemp("metrics"), settings) as node, client_of(node) as client:
         admin = AdminClient({"bootstrap.servers": node.bootstrap})
         admin.create_topics([NewTopic("orders", 3, 1)])["orders"].result(DEADLINE_S)
         hold_back(node, admin)
@@ -64,6 +65,8 @@ def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasN
             assert offset is not None
             if offset < RECORDS // 3 * 2 // 3:
                 consumer.commit(message=message, asynchronous=False)
+        new_queue(client, "workers", "held")
+        holding(client, "workers", "held", 1)
         yield node, consumer
         consumer.close()
 

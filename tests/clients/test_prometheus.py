@@ -25,9 +25,14 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from broker.web.metrics.further_names import USUAL, further_names
 from broker.web.metrics.table import METRICS
+from client.addresses import parse_addresses
+from client.client import Client
+from client.offsets import leaders
 from tests.support.metrics_page import scrape
 from tests.support.node import ROOT, BarnabasNode, running_node
 from tests.support.prometheus import Prometheus, prometheus_of, promtool
+from tests.support.queues import PATIENT, holding, new_queue
+from tests.support.waiting import wait_until
 
 OPS = ROOT / "ops"
 ALERTS = OPS / "prometheus" / "alerts.yml"
@@ -198,10 +203,14 @@ class Load:
 def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Prometheus, BarnabasNode]]:
     directory = tmp_path_factory.mktemp("prometheus")
     with (
-        running_node(directory / "node", {"log.flush.interval.messages": "20"}) as node,
+        running_node(directory / "node", {"log.flush.interval.messages": "20", **PATIENT}) as node,
+        Client(parse_addresses(node.bootstrap)) as client,
         prometheus_of(node.metrics_port, directory, ALERTS) as prometheus,
         Load(node),
     ):
+        wait_until(lambda: leaders(client, TOPICS[:1]))
+        new_queue(client, "workers", TOPICS[0])
+        holding(client, "workers", TOPICS[0], 1)
         yield prometheus, node
 
 
@@ -262,6 +271,7 @@ def test_alerts_are_silent_while_all_is_well_and_ask_for_what_is_there(
     assert [rule["name"] for rule in rules if rule["health"] != "ok"] == []
     # Nothing was measured for ten minutes yet, and how full and fast this machine is, is not the node's affair.
     of_the_host = {"NoMessageForTooLong", "KafkaRunningOutOfSpace", "EventLoopLag", "TooLargeConsumerGroupLag"}
+    of_the_host.add("TooLargeShareGroupLag")
     firing = {alert["labels"]["alertname"] for alert in prometheus.api("alerts")["alerts"]}
     assert firing <= of_the_host
     for rule in rules:
@@ -283,7 +293,7 @@ def test_what_the_page_says_is_so(watched: tuple[Prometheus, BarnabasNode]) -> N
     assert [value for _, value in members] == [1.0]
     assert prometheus.query("kafka_broker_info")[0][0]["address"] == node.bootstrap
     software = prometheus.query("kafka_server_socket_server_metrics_connections_software")
-    assert {labels["clientSoftwareName"] for labels, _ in software} == {"confluent-kafka-python"}
+    assert {labels["clientSoftwareName"] for labels, _ in software} == {"confluent-kafka-python", "barnabas"}
 
 
 def test_promtool_accepts_the_page(watched: tuple[Prometheus, BarnabasNode]) -> None:

@@ -20,6 +20,7 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.hanging import UNVERIFIED
 from tests.support.node import running_node
 from tests.support.ports import free_ports
+from tests.support.queues import PATIENT
 
 
 class Served(NamedTuple):
@@ -40,11 +41,11 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     with ExitStack() as stack:
         if request.param == "barnabas":
             (port,) = free_ports(1)
-            stack.enter_context(running_node(directory, {**secured(port, users_port), UNVERIFIED: "false"}))
+            stack.enter_context(running_node(directory, {**secured(port, users_port), **PATIENT, UNVERIFIED: "false"}))
         else:
             kafka = ApacheKafka(directory)
             port = kafka.port
-            kafka.properties = {**secured(port, users_port, kafka.controller_port), UNVERIFIED: "false"}
+            kafka.properties = {**secured(port, users_port, kafka.controller_port), **PATIENT, UNVERIFIED: "false"}
             kafka.format()
             stack.callback(kafka.kill)
             kafka.start().await_broker()

@@ -30,6 +30,8 @@ from tests.console.browser import PHONE, faults, log_in, serving, tab, visit
 from tests.console.conftest import Served
 from tests.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
 from tests.support.hanging import make_hanging
+from tests.support.queues import holding, new_queue
+from tests.support.streams_member import StreamsMember
 from tests.support.waiting import wait_until
 
 ROWS: Final = "#records tbody tr:not(.opened)"
@@ -50,6 +52,7 @@ def address(served: Served, producer: Producer) -> Iterator[str]:
         shop.fill(client, producer, registry)
         _add_odd_things(client, producer, registry)
         _add_users(client)
+        _add_newer_groups(client)
         at_work = Producer(
             {"bootstrap.servers": served.bootstrap, "transactional.id": ODD, "transaction.timeout.ms": 900_000}
         )
@@ -70,6 +73,14 @@ def _add_odd_things(client: Client, producer: Producer, registry_url: str) -> No
     commit(client, ODD, {TopicPartition("orders", 0): 1})
     with Registry(registry_url) as registry:
         registry.register(ODD, Definition(shop.payment_schema({"name": "note", "type": "string", "doc": MARKUP})))
+
+
+def _add_newer_groups(client: Client) -> None:
+    for group in ("workers", "mailers"):
+        new_queue(client, group, "payments")
+    holding(client, "workers", "payments", 3)
+    StreamsMember(client, "totals", MARKUP, "orders").take(3)
+    StreamsMember(client, "early", "one", "refunds").beat()
 
 
 def _add_users(client: Client) -> None:

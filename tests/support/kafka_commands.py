@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import io
+import json
 import os
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from typing import NamedTuple
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, NamedTuple
 
+from broker.cli.main import main
 from tests.support.node import ROOT
 
 DEADLINE_S = 120
@@ -42,6 +45,33 @@ def command(line: str, environment: Mapping[str, str] | None = None, stdin: byte
         env={**os.environ, **(environment or {})},
     )
     return Done(done.returncode, done.stdout.decode(), done.stderr.decode())
+
+
+class Commands:
+    """Runs commands against one cluster, in this process unless they read records: those set signal handlers."""
+
+    def __init__(self, bootstrap: str) -> None:
+        self._bootstrap = bootstrap
+
+    def run(self, line: str) -> Done:
+        line = f"{line} --bootstrap-server {self._bootstrap}"
+        if line.startswith(("consume", "produce", "kafka-console")):
+            return command(line)
+        with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as errors:
+            return Done(main(line.split()), out.getvalue(), errors.getvalue())
+
+    def text(self, line: str) -> str:
+        done = self.run(line)
+        assert done.code == 0, done
+        return done.out
+
+    def rows(self, line: str) -> list[Any]:
+        return [json.loads(each) for each in self.text(line).splitlines()]
+
+    def refusal(self, line: str) -> str:
+        done = self.run(line)
+        assert done.code != 0, done
+        return done.errors
 
 
 @contextmanager

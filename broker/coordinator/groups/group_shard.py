@@ -43,6 +43,8 @@ from protocol.schema import Buffer, Message
 if TYPE_CHECKING:
     from broker.coordinator.groups.consumer.classic_members import ClassicMembers
     from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
+    from broker.coordinator.groups.share.share_group import ShareGroup
+    from broker.coordinator.groups.streams.streams_group import StreamsGroup
 
 logger = logging.getLogger(__name__)
 
@@ -180,9 +182,14 @@ class GroupShard:
         group = self.consumer.groups.get(group_id)
         return self.classic.membership if group is None or group.is_empty else self.consumer.classic_members
 
-    def with_members(self) -> list[ClassicGroup | ConsumerGroup]:
-        """Returns the groups of those kinds that are served here, for the pages about a node."""
-        return [*self.classic.groups.values(), *self.consumer.groups.values()]
+    def with_members(self) -> list[ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup]:
+        """Returns the groups of all kinds, for the pages about a node."""
+        return [
+            *self.classic.groups.values(),
+            *self.consumer.groups.values(),
+            *self.share.groups.values(),
+            *self.streams.groups.values(),
+        ]
 
     def list_groups(
         self, ids: Iterable[str], states: Sequence[str], types: Sequence[str]

@@ -15,14 +15,19 @@ from broker.coordinator.groups.group import GroupKind
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.transaction import TransactionState
-from broker.web.metrics.end_offsets import EndOffsets, Ends
+from broker.web.metrics.end_offsets import EndOffsets, Ends, end_of
 from broker.web.metrics.page import Columns, Samples, Slices, partition_labels
 from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.share_samples import share_samples, stored_states
 
 if TYPE_CHECKING:
     from broker.node.node import Node
 
-_CONSUMER_STATES: Final = ("Empty", "Assigning", "Reconciling", "Stable", "Dead")
+_STATES: Final = {
+    GroupKind.CONSUMER: ("Empty", "Assigning", "Reconciling", "Stable", "Dead"),
+    GroupKind.SHARE: ("Empty", "Stable", "Dead"),
+    GroupKind.STREAMS: ("Empty", "Assigning", "Reconciling", "Stable", "Dead", "NotReady"),
+}
 _COORDINATOR: Final = "kafka_server_group_coordinator_metrics_"
 _GROUP_SUMS: Final = ("kafka_consumergroup_current_offset_sum", "kafka_consumergroup_lag_sum")
 _OFFSET_LABELS: Final = ("consumergroup", "topic")
@@ -33,28 +38,29 @@ async def group_samples(
 ) -> None:
     coordinator = node.broker.groups
     shards = coordinator.active_shards()
-    classic: Counter[str] = Counter()
-    consumer: Counter[str] = Counter()
+    states: defaultdict[GroupKind, Counter[str]] = defaultdict(Counter)
     for shard in shards:
         for group in shard.with_members():
-            states = classic if group.kind is GroupKind.CLASSIC else consumer
-            states[group.state_name] += 1
+            states[group.kind][group.state_name] += 1
             samples.add("kafka_consumergroup_members", len(group.members), group.group_id)
             await slices.pause()
+    classic = states[GroupKind.CLASSIC]
     prefix = "kafka_coordinator_group_groupmetadatamanager_"
     samples.add(f"{prefix}numgroups", classic.total())
     for state in GroupState:
         samples.add(f"{prefix}numgroups{state.value.lower()}", classic[state.value])
     samples.add(f"{prefix}numoffsets", coordinator.offsets_count)
     samples.add(f"{_COORDINATOR}group_count", classic.total(), GroupKind.CLASSIC.value)
-    samples.add(f"{_COORDINATOR}group_count", consumer.total(), GroupKind.CONSUMER.value)
-    for name in _CONSUMER_STATES:
-        samples.add(f"{_COORDINATOR}consumer_group_count", consumer[name], name)
+    for kind, names in _STATES.items():
+        samples.add(f"{_COORDINATOR}group_count", states[kind].total(), kind.value)
+        for name in names:
+            samples.add(f"{_COORDINATOR}{kind.value}_group_count", states[kind][name], name)
     loaded = Counter(map(coordinator.runtime.state, coordinator.runtime.partitions()))
     for stage in (ShardState.LOADING, ShardState.ACTIVE, ShardState.FAILED):
         samples.add(f"{_COORDINATOR}num_partitions", loaded[stage], stage.value)
     _counter_samples(coordinator.counters, samples, earlier)
     ends = await _ends_elsewhere(node, slices, shards, end_offsets)
+    await share_samples(node, samples, slices, ends)
     columns = samples.columns(["kafka_consumergroup_current_offset"]), samples.columns(["kafka_consumergroup_lag"])
     for shard in shards:
         for group_id, topics in list(shard.store.committed.by_group.items()):
@@ -73,10 +79,13 @@ def _counter_samples(counters: GroupCounters, samples: Samples, earlier: Earlier
         ("offset_deletion", counters.offset_deletions),
         ("group_completed_rebalance", counters.completed_rebalances),
         ("consumer_group_rebalance", counters.consumer_rebalances),
+        ("share_group_rebalance", counters.share_rebalances),
+        ("streams_group_rebalance", counters.streams_rebalances),
     ):
         samples.add(f"{_COORDINATOR}{name}_count", count)
         samples.add(f"{_COORDINATOR}{name}_rate", earlier.rate(name, count))
-    samples.add("barnabas_group_rebalances_total", counters.completed_rebalances + counters.consumer_rebalances)
+    epochs = counters.consumer_rebalances + counters.share_rebalances + counters.streams_rebalances
+    samples.add("barnabas_group_rebalances_total", counters.completed_rebalances + epochs)
     samples.add("barnabas_group_offset_commits_total", counters.offset_commits)
 
 
@@ -111,6 +120,9 @@ async def _ends_elsewhere(node: Node, slices: Slices, shards: Iterable[GroupShar
             for topic, offsets in list(topics.items()):
                 read[topic].update(offsets)
                 await slices.pause()
+    for _, topic, partition, _ in stored_states(node):
+        read[topic].add(partition)
+        await slices.pause()
     return await end_offsets.of(read, image, slices)
 
 
@@ -134,11 +146,7 @@ async def _lag(
         labels = labels_of(partition)
         offset_column.add(labels, (offset,))
         offset_sum += offset
-        replica = replicas.find(topic, partition)
-        if replica is not None and replica.state.is_leader:
-            end: int | None = replica.log.high_watermark
-        else:
-            end = ends.get(partition)
+        end = end_of(replicas, topic, partition, ends)
         if end is None:
             knows_all = False
         else:

@@ -46,6 +46,12 @@ Partitions: TypeAlias = Mapping[str, Set[int]]
 """Partitions by topic."""
 
 
+def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapping[int, int]) -> int | None:
+    """Returns the high watermark of a partition. `elsewhere` has those of the topic's partitions that others lead."""
+    replica = replicas.find(topic, partition)
+    return replica.log.high_watermark if replica is not None and replica.state.is_leader else elsewhere.get(partition)
+
+
 class EndOffsets:
     """The ends of partitions that others lead, kept from one page to the next."""
 

@@ -24,7 +24,12 @@ _TIMES: Final = (("total", "totaltimems"), ("queue", "requestqueuetimems"), ("lo
 _RESPONSE_TIMES: Final = (("response_queue", "responsequeuetimems"), ("response_send", "responsesendtimems"))
 _SOCKET_SERVER: Final = ("kafka_server_socket_server_metrics_", "kafka_server_socketservermetrics_")
 """The prefix that Strimzi's rules give, and that of Confluent's."""
-_PURGATORIES: Final = (("Produce", "Produce"), ("Fetch", "Fetch"), ("Rebalance", "JoinGroup"))
+_PURGATORIES: Final = (
+    ("Produce", "Produce"),
+    ("Fetch", "Fetch"),
+    ("Rebalance", "JoinGroup"),
+    ("ShareFetch", "ShareFetch"),
+)
 """(what Kafka calls the wait, the API whose requests wait)"""
 
 

@@ -365,7 +365,7 @@ kafka_coordinator_group_groupmetadatamanager_numgroupsdead | gauge | | GroupMeta
 kafka_coordinator_group_groupmetadatamanager_numoffsets | gauge | | GroupMetadataManager NumOffsets
     Committed offsets that this node keeps.
 kafka_server_group_coordinator_metrics_group_count | gauge | protocol | group-coordinator-metrics group-count
-    Groups that this node coordinates, by their protocol: classic or consumer.
+    Groups that this node coordinates, by their protocol: classic, consumer, share or streams.
 kafka_server_group_coordinator_metrics_consumer_group_count | gauge | state | group-coordinator-metrics consumer-group-count
     Groups of the consumer protocol that this node coordinates, by state.
 kafka_server_group_coordinator_metrics_num_partitions | gauge | state | group-coordinator-metrics num-partitions
@@ -390,10 +390,40 @@ kafka_server_group_coordinator_metrics_consumer_group_rebalance_count | untyped 
     Epochs that groups of the consumer protocol have begun.
 kafka_server_group_coordinator_metrics_consumer_group_rebalance_rate | gauge | | group-coordinator-metrics consumer-group-rebalance-rate
     Epochs that groups of the consumer protocol have begun, a second.
+kafka_server_group_coordinator_metrics_share_group_count | gauge | state | group-coordinator-metrics share-group-count
+    Share groups that this node coordinates, by state.
+kafka_server_group_coordinator_metrics_share_group_rebalance_count | untyped | | group-coordinator-metrics share-group-rebalance-count
+    Epochs that share groups have begun.
+kafka_server_group_coordinator_metrics_share_group_rebalance_rate | gauge | | group-coordinator-metrics share-group-rebalance-rate
+    Epochs that share groups have begun, a second.
+kafka_server_group_coordinator_metrics_streams_group_count | gauge | state | group-coordinator-metrics streams-group-count
+    Streams groups that this node coordinates, by state.
+kafka_server_group_coordinator_metrics_streams_group_rebalance_count | untyped | | group-coordinator-metrics streams-group-rebalance-count
+    Epochs that streams groups have begun.
+kafka_server_group_coordinator_metrics_streams_group_rebalance_rate | gauge | | group-coordinator-metrics streams-group-rebalance-rate
+    Epochs that streams groups have begun, a second.
 barnabas_group_rebalances_total | counter | | Barnabas
     Rebalances completed.
 barnabas_group_offset_commits_total | counter | | Barnabas
     Offsets committed.
+
+# Queues
+kafka_server_sharegroupmetrics_recordacknowledgements_total | counter | ackType | ShareGroupMetrics RecordAcknowledgementsPerSec
+    Records that members of share groups have acknowledged: Accept, Release, Reject or Renew.
+kafka_server_sharesessioncache_sharesessionscount | gauge | | ShareSessionCache ShareSessionsCount
+    Share sessions: one for each member that fetches from this node.
+kafka_server_sharesessioncache_sharesessionevictions_total | counter | | ShareSessionCache ShareSessionEvictionsPerSec
+    Share sessions that ended because their connection was lost.
+barnabas_share_deliveries_total | counter | | Barnabas
+    Records handed out to members of share groups. Each delivery of a record counts.
+barnabas_share_lock_timeouts_total | counter | | Barnabas
+    Records whose lock ended before their member acknowledged them.
+barnabas_share_over_delivery_limit_total | counter | | Barnabas
+    Records set aside because they reached the delivery limit of their share group.
+barnabas_share_dead_letters_total | counter | | Barnabas
+    Records written to dead letter topics.
+barnabas_share_dead_letters_failed_total | counter | | Barnabas
+    Records set aside although their dead letter topic did not take them.
 
 # Transactions
 kafka_coordinator_transaction_transactionmarkerchannelmanager_unknowndestinationqueuesize | gauge | | TransactionMarkerChannelManager UnknownDestinationQueueSize
@@ -488,6 +518,10 @@ kafka_consumergroup_current_offset | gauge | consumergroup, topic, partition | k
     The group's committed offset.
 kafka_consumergroup_lag | gauge | consumergroup, topic, partition | kafka_exporter
     Records between the committed offset and the high watermark, wherever the partition is led.
+kafka_server_sharepartitionmetrics_inflightmessagecount | gauge | group, topic, partition | SharePartitionMetrics InFlightMessageCount
+    Offsets from a share group's start offset to the end of the last batch handed out, while the group has members at this leader.
+barnabas_share_group_lag | gauge | group, topic, partition | Barnabas
+    Records that a share group has neither accepted nor set aside, wherever the partition is led.
 """
 
 

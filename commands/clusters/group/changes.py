@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 
+from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
 from client.errors import ClientError, Refused
-from client.groups import DEAD, commit, committed, describe_group
+from client.groups import EMPTY, SHARE
 from client.offsets import Offsets
 from commands.clusters.arguments import shape_for
 from commands.exits import OK
+from commands.places import Place, offsets_of
 from commands.terminal.questions import confirm, subject
 from commands.terminal.rows import Column, Row, show
 from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
 
 _COLUMNS = (
     Column("group"),
@@ -26,38 +29,60 @@ _COLUMNS = (
 
 
 def change_offsets(
-    client: Client, groups: Sequence[str], plan: Callable[[str], Offsets], options: argparse.Namespace
+    client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
 ) -> int:
-    """Shows what would be set by the plan for each group, asks, and sets it. --dry-run ends before the question."""
-    for group in groups:
-        check_unused(client, group)
-    plans = {group: plan(group) for group in groups}
-    show((row for group in groups for row in _rows(client, group, plans[group])), _COLUMNS, shape_for(options))
+    """Shows the offsets that `plan` makes of each group's present ones, asks, and sets them. --dry-run ends before the
+    question. `new_types` has the groups, each with the type that it gets if it does not exist yet."""
+    types = {group: unused_type(client, group) or new_type for group, new_type in new_types.items()}
+    for group, group_type in types.items():
+        if options.share and group_type != SHARE:
+            raise ClientError(f"Group {group} is a {group_type} group, and cannot become a share group")
+    now = {group: offsets_of_group(client, group, group_type) for group, group_type in types.items()}
+    plans = {group: plan(group, now[group]) for group in types}
+    show((row for group in types for row in _rows(group, now[group], plans[group])), _COLUMNS, shape_for(options))
     if not any(plans.values()):
         raise ClientError("There are no offsets to set")
     if options.dry_run:
         return OK
-    confirm(f"Set these offsets of {subject(groups, 'group')}?", options.yes)
+    confirm(f"Set these offsets of {subject(list(types), 'group')}?", options.yes)
     for group, offsets in plans.items():
-        commit(client, group, offsets)
+        set_positions(client, group, types[group], offsets)
     return OK
 
 
-def check_unused(client: Client, group: str) -> None:
-    """Raises ClientError for a group that has members: they would not hear of new offsets, and commit their own."""
-    try:
-        found = describe_group(client, group)
-    except Refused as error:
-        if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
-            return
-        raise
-    if found.state not in ("Empty", DEAD):
+def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
+    return {partition: position.offset for partition, position in positions_of(client, group, group_type).items()}
+
+
+def unused_type(client: Client, group: str) -> str | None:
+    """Returns the type of a group; None if there is none.
+
+    Raises ClientError for a group that has members: they would not hear of new offsets, and commit their own."""
+    found = find_group(client, group)
+    if found is None:
+        return None
+    if found.other_protocol is not None:
+        raise ClientError(f"Group {group} reads no topics: its protocol is {found.other_protocol}")
+    if found.state != EMPTY:
         raise ClientError(f"Group {group} is {found.state} and has {len(found.members)} member(s): stop them first")
+    return found.type
 
 
-def _rows(client: Client, group: str, offsets: Offsets) -> Iterator[Row]:
-    now = committed(client, group)
+def begin_queue(client: Client, group: str, partitions: Collection[TopicPartition], where: Place) -> None:
+    """Creates a missing share group at a place. Its first member would otherwise begin at the end of the topics."""
+    found = find_group(client, group)
+    if found is not None and found.type != SHARE:
+        raise ClientError(f"Group {group} is a {found.type} group: a queue needs a share group, under another name")
+    if found is None:
+        try:
+            set_positions(client, group, SHARE, offsets_of(client, partitions, where))
+        except Refused as error:
+            if error.code != ErrorCode.NON_EMPTY_GROUP:  # Another worker was faster.
+                raise
+
+
+def _rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
     for partition, new in sorted(offsets.items()):
-        old = now[partition].offset if partition in now else None
+        old = now.get(partition)
         change = None if old is None else new - old
         yield {"group": group, **partition._asdict(), "offset": old, "new_offset": new, "change": change}

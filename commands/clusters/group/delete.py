@@ -16,7 +16,7 @@ def run(options: argparse.Namespace) -> int:
     attempts = Attempts()
     rows: list[Row] = []
     with client_of(options) as client:
-        names = existing(client, options.names)
+        names = list(existing(client, options.names))
         confirm(f"Delete {subject(names, 'group')} with all offsets?", options.yes)
         for name in names:
             with attempts.attempt(name):

@@ -7,20 +7,22 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from client.advice import command
+from client.any_group import find_group
 from client.client import Client
-from client.errors import ClientError, Refused
-from client.groups import DEAD, Group, committed, describe_group
+from client.errors import ClientError
+from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import whole_reach_of
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
+from commands.diagnosis.explaining import queue, streams
 from commands.diagnosis.finding import some
 from commands.diagnosis.group_history import Rebalance
 from commands.diagnosis.group_looks import OFFSETS_TOPIC, RESTLESS, recent_rebalances
 from commands.diagnosis.node_pages import Pages
 from commands.terminal.quantities import counted, duration_text
 from protocol.coordinator.partitioning import partition_for
-from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
@@ -73,16 +75,17 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """What the coordinator itself says, where it is one of ours."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
+    type: str | UnsetType = UNSET
+    """Groups of consumers have neither this nor the next three."""
+    protocol: str | UnsetType = UNSET
+    """Of a classic group that reads no topics."""
+    shares: list[queue.Share] | UnsetType = UNSET
+    tasks: streams.StreamsFacts | UnsetType = UNSET
 
 
 def look(client: Client, name: str, asked_ms: int, pages: Pages) -> GroupFacts:
-    try:
-        group = describe_group(client, name)
-    except Refused as error:
-        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
-            raise
-        group = None
-    if group is None or group.state == DEAD:
+    group = find_group(client, name)
+    if group is None:
         raise ClientError(
             f"There is no group {name}: it never existed, or its offsets have expired (`{command('group', 'list')}`)"
         )
@@ -91,26 +94,31 @@ def look(client: Client, name: str, asked_ms: int, pages: Pages) -> GroupFacts:
         asked_ms=asked_ms,
         state=group.state,
         coordinator=group.coordinator.id,
-        members=[_member(each.client_id, each.host) for each in group.members],
+        members=[each.name for each in group.members],
         is_simple=group.is_simple,
         waits_for=[
-            _member(each.client_id, each.host)
+            each.name
             for each in group.members
             if each.epoch is not None and group.epoch is not None and each.epoch < group.epoch
+            if group.type not in (SHARE, STREAMS)  # The one never waits, and the other names its tasks.
         ],
     )
     _add_rebalances(facts, _rebalances(client, name))
-    told = pages.of(facts.coordinator).get("rebalances", {}).get(name)
+    page = pages.of(facts.coordinator)
+    told = page.get("rebalances", {}).get(name)
     if told is not None:
         facts.reason = told["reason"]
         facts.rebalanced_ms = max(facts.rebalanced_ms or 0, told["at_ms"])
-    facts.uncommitted = _uncommitted(client, group)
-    facts.lags = _lags(client, group)
+    if group.topology is not None:
+        facts.type, facts.tasks = STREAMS, streams.look(group, group.topology, page.get("not_ready", {}).get(name))
+    if group.other_protocol is not None:
+        facts.type, facts.protocol = CLASSIC, group.other_protocol
+    elif group.type == SHARE:
+        facts.type, facts.shares = SHARE, queue.look(client, group, pages)
+    else:
+        facts.uncommitted = _uncommitted(client, group)
+        facts.lags = _lags(client, group)
     return facts
-
-
-def _member(client_id: str, host: str) -> str:
-    return f"{client_id} at {host.removeprefix('/')}"
 
 
 def _rebalances(client: Client, name: str) -> list[Rebalance]:
@@ -140,7 +148,7 @@ def _uncommitted(client: Client, group: Group) -> list[Uncommitted]:
         Uncommitted(
             partition=str(each.partition),
             records=each.end - each.start,
-            reader=None if each.member is None else _member(each.member.client_id, each.member.host),
+            reader=None if each.member is None else each.member.name,
         )
         for each in whole_reach_of(client, group)
         if each.position is None and each.end is not None and each.start is not None and each.end > each.start
@@ -159,7 +167,7 @@ def _lags(client: Client, group: Group) -> list[Lag]:
         ends |= {each: told.offset for each, told in offsets_from(client, leader, wanted).items()}
         told_stable = offsets_from(client, leader, wanted, isolation=READ_COMMITTED)
         stable |= {each: told.offset for each, told in told_stable.items()}
-    readers = {part: _member(each.client_id, each.host) for each in group.members for part in each.assignment}
+    readers = {part: each.name for each in group.members for part in each.assignment}
     lags = [
         Lag(
             partition=str(partition),
@@ -182,8 +190,19 @@ def _lags(client: Client, group: Group) -> list[Lag]:
 
 def sentences(facts: GroupFacts) -> Iterator[str]:
     members = counted(len(facts.members), "member") if facts.members else "no members"
-    yield f"{facts.group} is {facts.state}, with {members}; broker {facts.coordinator} coordinates it."
+    subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
+    yield f"{subject} is {facts.state}, with {members}; broker {facts.coordinator} coordinates it."
     yield from _last_rebalance(facts)
+    if facts.protocol is not UNSET:
+        yield f"It reads no topics: its members share work by the protocol {facts.protocol}."
+    elif facts.shares is not UNSET:
+        yield from queue.sentences(facts.group, facts.shares)
+    else:
+        yield from _waiting(facts) if facts.tasks is UNSET else streams.sentences(facts.tasks)
+        yield from _why_behind(facts)
+
+
+def _waiting(facts: GroupFacts) -> Iterator[str]:
     if facts.waits_for:
         yield (
             f"It waits for {some(facts.waits_for)} to take over the newest assignment, and to give back the "
@@ -194,7 +213,6 @@ def sentences(facts: GroupFacts) -> Iterator[str]:
             "It waits until all members have joined again: each may first finish its fetched records "
             "(max.poll.interval.ms, 5 minutes unless set)."
         )
-    yield from _why_behind(facts)
 
 
 def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
@@ -209,7 +227,7 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
     changes = [f"{some(each)} {verb}" for each, verb in ((facts.left, "left"), (facts.joined, "joined")) if each]
     if changes:
         text += f": {' and '.join(changes)}"
-    elif facts.joined is not None:
+    elif facts.joined is not None and facts.type not in (SHARE, STREAMS):  # Their coordinators begin epochs too.
         text += ", with the same members: one of them joined again, with other topics or more partitions"
     yield f"{text}."
     if facts.reason is not None:
@@ -222,7 +240,8 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
 
 
 def _why_behind(facts: GroupFacts) -> Iterator[str]:
-    if not facts.lags and not facts.uncommitted:
+    is_ready = facts.tasks is UNSET or facts.tasks.not_ready is None
+    if is_ready and not facts.lags and not facts.uncommitted:
         yield "It has read all records."
     if facts.lags:
         total = sum(each.records for each in facts.lags)

@@ -75,6 +75,13 @@ def _transactions(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _groups(snapshot: Snapshot) -> Iterator[Finding]:
     for each in snapshot.groups:
+        if each.not_ready:
+            yield Finding(
+                "group-not-ready",
+                Severity.WARNING,
+                f"the streams group {each.id} runs no task, because {each.not_ready}",
+                f"see the cause and its members: {advised(snapshot, 'explain', 'group', names=[each.id])}",
+            )
         text = _restlessness(each)
         if text:
             why = f"; the last time: {each.why}" if each.why else ""

@@ -15,6 +15,7 @@ REPLICAS_WANTED: Final = 3
 _FACTORS: Final = {
     "__consumer_offsets": ("offsets.topic.replication.factor", "consumer groups"),
     "__transaction_state": ("transaction.state.log.replication.factor", "transactions"),
+    "__share_group_state": ("share.coordinator.state.topic.replication.factor", "share groups"),
 }
 
 
@@ -106,6 +107,8 @@ def _internal_topics(snapshot: Snapshot) -> Iterator[Finding]:
     topics = {topic.name: topic for topic in snapshot.topics}
     for name, (key, users) in _FACTORS.items():
         topic = topics.get(name)
+        if topic is None and name == "__share_group_state" and not snapshot.has_share_groups:
+            continue  # Many small clusters have Kafka's default of three replicas, and no queues.
         if topic is None:
             factors = {int(each.configs[key]) for each in brokers if each.configs.get(key, "").isdecimal()}
             if factors and max(factors) > len(brokers):

@@ -7,12 +7,13 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from client.any_group import find_group, set_positions
 from client.client import Client
 from client.errors import ClientError
-from client.groups import commit, committed, delete_group
+from client.groups import CLASSIC, delete_group
 from client.offsets import Offsets, leaders, offsets_since, within_log
 from commands.clusters.choices import unknown
-from commands.clusters.group.changes import check_unused
+from commands.clusters.group.changes import offsets_of_group, unused_type
 from commands.places import END, START, offsets_of
 from gateway.console.asked import Asked, Fields
 from gateway.console.problems import text_of
@@ -33,7 +34,8 @@ def planned(asked: Asked) -> Mapping[str, Any]:
     """Returns the topics that can be chosen, and the new offsets once a place is chosen."""
     client, fields = asked.client, asked.fields
     group = fields["id"]
-    now = {partition: position.offset for partition, position in committed(client, group).items()}
+    group_type = _type_of(client, group)
+    now = offsets_of_group(client, group, group_type)
     read = {each.topic for each in now}
     found: dict[str, Any] = {
         "group": group,
@@ -45,7 +47,7 @@ def planned(asked: Asked) -> Mapping[str, Any]:
     }
     if fields["to"]:
         try:
-            check_unused(client, group)
+            unused_type(client, group)
             moves = list(_moves(client, fields, now))
         except ClientError as error:
             return {**found, "trouble": text_of(error, asked.site.user)}
@@ -88,13 +90,19 @@ def set_offsets(asked: Asked) -> str:
     group = asked.fields["id"]
     lines = _PLANNED.findall(asked.fields["plan"])
     offsets = {TopicPartition(topic, int(number)): int(offset) for offset, number, topic in lines}
-    check_unused(asked.client, group)
-    commit(asked.client, group, offsets)
+    set_positions(asked.client, group, unused_type(asked.client, group) or CLASSIC, offsets)
     return f"/group?id={quote(group, safe='')}"
 
 
 def one_group(asked: Asked) -> Mapping[str, Any]:
-    return {"group": asked.fields["id"], "read": sorted(committed(asked.client, asked.fields["id"]))}
+    group = asked.fields["id"]
+    group_type = _type_of(asked.client, group)
+    return {"group": group, "type": group_type, "read": sorted(offsets_of_group(asked.client, group, group_type))}
+
+
+def _type_of(client: Client, group: str) -> str:
+    found = find_group(client, group)
+    return CLASSIC if found is None else found.type
 
 
 def delete(asked: Asked) -> str:

@@ -1,4 +1,4 @@
-"""Consumer groups: the list, one with its members and offsets, and why it is as it is."""
+"""Groups: the list, one with its members and offsets, and why it is as it is."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-from client.errors import Refused
-from client.groups import DEAD, Member, describe_group
+from client.any_group import find_group
+from client.groups import Member
 from client.lag import Reach, whole_reach_of
 from commands.clusters.choices import unknown
 from commands.diagnosis.explaining import group as explaining
@@ -16,7 +16,6 @@ from commands.diagnosis.rates import GroupLag
 from gateway.console.asked import Asked
 from gateway.console.charts import chart, count_of
 from gateway.console.views.lists import Columns, listed
-from protocol.errors import ErrorCode
 from protocol.ids import by_topic
 
 MEMBERS_MAX: Final = 1000
@@ -46,13 +45,8 @@ def all_groups(asked: Asked) -> Mapping[str, Any]:
 
 def one_group(asked: Asked) -> Mapping[str, Any]:
     name, scene = asked.fields["id"], asked.scene
-    try:
-        group = describe_group(asked.client, name)
-    except Refused as error:
-        if error.code != ErrorCode.INVALID_GROUP_ID or name not in scene.look.states:
-            raise
-        return {"name": name, "group": None, "state": scene.look.states[name], "why": str(error)}
-    if group.state == DEAD:
+    group = find_group(asked.client, name)
+    if group is None:
         raise unknown(name, scene.look.states, "group")
     reach = sorted(whole_reach_of(asked.client, group), key=lambda each: each.partition)
     return {

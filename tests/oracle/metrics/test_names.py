@@ -148,6 +148,8 @@ LOWERED = {"clientid"}
 """A label that is there twice, as rules with lowercaseOutputLabelNames have it, too."""
 THROTTLED = {f"kafka_server_{each}replication_byte_rate" for each in ("leader", "follower", "alterlogdirs")}
 """Apache Kafka has them once a replica has been throttled (ReplicationQuotaManager)."""
+UNSEEN = {*THROTTLED, "kafka_server_sharepartitionmetrics_inflightmessagecount"}
+"""Apache Kafka has the last one once a share group reads."""
 
 
 def test_names_and_labels_are_those_that_the_exporter_shows(
@@ -159,8 +161,8 @@ def test_names_and_labels_are_those_that_the_exporter_shows(
     others = ("Barnabas", "Confluent", "customary", "kafka_exporter")
     ours = [metric for metric in METRICS.values() if metric.origin not in others]
     assert len(ours) > 80
-    assert {metric.name for metric in ours if metric.name not in theirs} == THROTTLED
-    for metric in (metric for metric in ours if metric.name not in THROTTLED):
+    assert {metric.name for metric in ours if metric.name not in theirs} == UNSEEN
+    for metric in (metric for metric in ours if metric.name not in UNSEEN):
         labels = theirs[metric.name]
         assert () in labels or not metric.all_topics, metric.name
         if metric.name != UNPROVOKED:
@@ -179,7 +181,7 @@ def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Page
         each.name
         for name, names in further_names(ALL).items()
         for each in names
-        if each.name not in labels and name not in {UNPROVOKED, *THROTTLED}
+        if each.name not in labels and name not in {UNPROVOKED, *UNSEEN}
     }
     assert {name for name in missing if not _is_of_reporter(name)} == set()
     for metric in METRICS.values():

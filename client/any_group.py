@@ -1,0 +1,63 @@
+"""Describes a group whose type the caller does not know, and reads and sets its offsets by the APIs of that type."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from client import share_groups, streams_groups
+from client.client import Client
+from client.errors import Refused, Unsupported
+from client.groups import DEAD, SHARE, STREAMS, Group, Position, commit, committed, describe_coordinated
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+
+_DESCRIBED: Final = {SHARE: share_groups.described, STREAMS: streams_groups.described}
+_NOT_THIS_TYPE: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
+
+
+def find_group(client: Client, group: str) -> Group | None:
+    """Returns a group of any type and protocol; None if there is none."""
+    try:
+        found = describe_coordinated(client, group)
+        if found.state != DEAD:
+            return found
+    except Refused as error:
+        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+            raise
+    return find_of_type(client, group, SHARE) or find_of_type(client, group, STREAMS)
+
+
+def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
+    """Returns a share group or a streams group; None if there is none of that type, or the cluster lacks the type."""
+    try:
+        return describe_of_type(client, group, group_type)
+    except Unsupported:
+        return None
+    except Refused as error:
+        if error.code not in _NOT_THIS_TYPE:
+            raise
+        return None
+
+
+def describe_of_type(client: Client, group: str, group_type: str) -> Group:
+    """Raises Refused with GROUP_ID_NOT_FOUND if there is no group of that type."""
+    return client.retry(lambda: _DESCRIBED[group_type](client, client.coordinator(group), group))
+
+
+def positions_of(client: Client, group: str, group_type: str) -> dict[TopicPartition, Position]:
+    """Returns the committed offsets of a group, or the start offsets of a share group."""
+    if group_type != SHARE:
+        return committed(client, group)
+    try:
+        found = share_groups.start_offsets(client, group)
+    except Refused as error:
+        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+            raise
+        return {}
+    return {partition: position for partition, position in found.items() if position is not None}
+
+
+def set_positions(client: Client, group: str, group_type: str, offsets: Mapping[TopicPartition, int]) -> None:
+    """The group must have no members. A missing one is created."""
+    (share_groups.alter_start_offsets if group_type == SHARE else commit)(client, group, offsets)

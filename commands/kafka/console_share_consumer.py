@@ -1,0 +1,61 @@
+"""`kafka-console-share-consumer`: prints the records of a queue. Counterpart: ConsoleShareConsumer."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from client.addresses import parse_addresses
+from client.client import Client
+from client.settings import settings_of
+from client.share_consumer import Acknowledgement
+from commands.kafka.connecting import client_properties, key_values
+from commands.kafka.console_consumer import FORMATTING, formatter_of, limits_of, printed_to_the_end
+from commands.kafka.options import BOOTSTRAP_SERVER, Option, Options, Takes
+from commands.records.columns import Records
+from commands.records.plain_consumer import TIMES
+from commands.records.queue_reading import Queue, QueueReading
+
+NAME: Final = "console-share-consumer"
+OPTIONS: Final = Options(
+    f"kafka-{NAME}",
+    "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+    (
+        BOOTSTRAP_SERVER,
+        Option("topic", "the topic to read", Takes.TEXT, "TOPIC"),
+        Option("group", f"the share group ({NAME})", Takes.TEXT, "GROUP"),
+        Option("release", "give each record back for another delivery"),
+        Option("reject", "set each record aside"),
+        Option("max-messages", "end after so many records", Takes.NUMBER, "N"),
+        Option("timeout-ms", "end when no record has come for so long", Takes.NUMBER, "MS"),
+        *FORMATTING,
+        Option("command-property", "a property of the consumer (repeatable)", Takes.TEXT, "KEY=VALUE"),
+        Option("consumer-property", "the same", Takes.TEXT, "KEY=VALUE"),
+        Option("command-config", "a file of such properties", Takes.TEXT, "FILE"),
+        Option("consumer-config", "the same", Takes.TEXT, "FILE"),
+    ),
+    later="enable-systest-events reject-message-on-error",
+)
+
+
+def run(arguments: Sequence[str]) -> int:
+    options = OPTIONS.parse(arguments)
+    if options is None:
+        return 0
+    outcomes = [Acknowledgement[name.upper()] for name in ("reject", "release") if options.has(name)]
+    if len(outcomes) > 1:
+        raise OPTIONS.usage("At most one of --reject and --release may be specified.")
+    servers, formatter = options.needed("bootstrap-server"), formatter_of(options)
+    files = [*options.values("consumer-config"), *options.values("command-config")]
+    pairs = key_values([*options.values("consumer-property"), *options.values("command-property")])
+    properties = {"client.id": NAME, **client_properties(*files, servers=servers), **pairs}
+    groups = {group for group in (options.value("group"), properties.get("group.id")) if group is not None}
+    if len(groups) > 1:
+        raise OPTIONS.usage(f"The group ids provided in different places do not match: {', '.join(sorted(groups))}")
+
+    def print_records(records: Records) -> bytes:
+        return b"" if formatter is None else b"".join(map(formatter.line, records))
+
+    queue = Queue(min(groups, default=NAME), [options.needed("topic")], min(outcomes, default=Acknowledgement.ACCEPT))
+    client = Client(parse_addresses(servers), settings_of(properties, TIMES))
+    return printed_to_the_end(QueueReading(client, queue, print_records, *limits_of(options)))

@@ -1,0 +1,109 @@
+"""`kafka-streams-groups`: list, describe and delete streams groups. Counterpart: StreamsGroupCommand."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+from typing import Final
+
+from client.client import Client
+from client.escaping import escape
+from client.groups import EMPTY, STREAMS, Group, Tasks
+from client.lag import whole_reach_of
+from commands.kafka.group_tool import COMMON, SCENARIOS, GroupTool
+from commands.kafka.options import Options, Parsed
+from commands.kafka.tables import Column, lines
+
+OPTIONS: Final = Options(
+    "kafka-streams-groups",
+    "This tool helps to list, describe and delete streams groups. `barnabas group` changes their offsets.",
+    COMMON,
+    later=" ".join(SCENARIOS)
+    + " reset-offsets delete-offsets input-topic all-input-topics dry-run execute export topology"
+    " delete-internal-topic delete-all-internal-topics",
+)
+TOOL: Final = GroupTool(STREAMS, OPTIONS, ("Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"), 1)
+_GROUP: Final = Column("GROUP", 15)
+
+
+def run(arguments: Sequence[str]) -> int:
+    options = OPTIONS.parse(arguments)
+    return 0 if options is None else TOOL.run(options, _act)
+
+
+def _act(client: Client, action: str, options: Parsed) -> None:
+    if action == "list":
+        TOOL.print_list(client, options)
+    elif action == "delete":
+        TOOL.delete(client, TOOL.named(client, options), "', '")
+    else:
+        for name in TOOL.named(client, options):
+            _describe(client, TOOL.described(client, name), options)
+
+
+def _describe(client: Client, group: Group, options: Parsed) -> None:
+    is_verbose = options.has("verbose")
+    if options.has("state"):
+        if group.state == EMPTY:
+            print(f"\nError: Streams group '{escape(group.id)}' has no active members.")
+        print(*_state(group, is_verbose), sep="\n")
+    elif group.members:
+        print(
+            *(_members(group, is_verbose) if options.has("members") else _offsets(client, group, is_verbose)), sep="\n"
+        )
+
+
+def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:
+    rows = []
+    for each in sorted(whole_reach_of(client, group), key=lambda each: each.partition):
+        if each.member is not None:
+            offset, epoch = (None, -1) if each.position is None else each.position[:2]
+            begin = each.start if offset is None else offset
+            lag = None if each.end is None or begin is None else each.end - begin
+            more = (offset, epoch if epoch >= 0 else None, each.end) if is_verbose else ()
+            rows.append((group.id, *each.partition, *more, lag))
+    heads = ("CURRENT-OFFSET", "LEADER-EPOCH", "LOG-END-OFFSET", "OFFSET-LAG")
+    last = [Column(head, 15) for head in heads] if is_verbose else [Column("OFFSET-LAG")]
+    return lines((_GROUP, Column("TOPIC", 15), Column("PARTITION", 10), *last), rows)
+
+
+def _state(group: Group, is_verbose: bool) -> list[str]:
+    epochs = (Column("GROUP-EPOCH", 15), Column("TARGET-ASSIGNMENT-EPOCH", 25)) if is_verbose else ()
+    columns = (
+        _GROUP,
+        Column("COORDINATOR (ID)", 25),
+        Column("ASSIGNOR", 15),
+        Column("STATE", 25),
+        *epochs,
+        Column("#MEMBERS"),
+    )
+    coordinator = f"{group.coordinator.address} ({group.coordinator.id})"
+    told = (group.epoch, group.target_epoch)[: len(epochs)]
+    return lines(columns, [(group.id, coordinator, group.assignor, group.state, *told, len(group.members))])
+
+
+def _members(group: Group, is_verbose: bool) -> list[str]:
+    assert group.topology is not None
+    columns, rows = [Column("MEMBER", 15)], []
+    if is_verbose:
+        # Kafka's table has no blank between the epoch of the topology and the member.
+        epochs = Column("TARGET-ASSIGNMENT-EPOCH", 25), Column("TOPOLOGY-EPOCH", 14)
+        columns = [*epochs, *columns, Column("MEMBER-PROTOCOL", 15), Column("MEMBER-EPOCH", 15)]
+    for each in group.members:
+        assert each.worker is not None
+        who = (
+            (group.target_epoch, group.topology.epoch, each.id, each.protocol, each.epoch) if is_verbose else (each.id,)
+        )
+        tasks = _tasks(each.worker.tasks, "") + (_tasks(each.worker.target, "TARGET-") if is_verbose else "")
+        rows.append((group.id, *who, each.worker.process_id, each.client_id, tasks))
+    return lines((_GROUP, *columns, Column("PROCESS", 15), Column("CLIENT-ID", 15), Column("ASSIGNMENTS")), rows)
+
+
+def _tasks(tasks: Tasks, prefix: str) -> str:
+    """`ACTIVE: 0:[0,1]; 1:[0]; `."""
+    text = ""
+    for role, of_role in zip(("ACTIVE", "STANDBY", "WARMUP"), tasks, strict=True):
+        text += f"{prefix}{role}: " if of_role else ""
+        for subtopology, those in groupby(of_role, lambda task: task.subtopology):
+            text += f"{subtopology}:[{','.join(str(task.partition) for task in those)}]; "
+    return text

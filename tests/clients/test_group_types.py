@@ -1,0 +1,113 @@
+"""Commands and metrics show share groups, streams groups, and groups that read no topics."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from client.addresses import Address, parse_addresses
+from client.client import Client
+from client.membership import Application, Membership
+from client.offsets import LATEST, list_offsets
+from client.share_consumer import Acknowledgement
+from commands.diagnosis.node_pages import get
+from protocol.ids import TopicPartition
+from tests.support.kafka_commands import Commands
+from tests.support.metrics_page import samples_of, scrape
+from tests.support.node import BarnabasNode, running_node
+from tests.support.ports import free_ports
+from tests.support.queues import PATIENT, holding, new_queue
+from tests.support.streams_member import StreamsMember
+from tests.support.waiting import wait_until
+from tests.support.wire import produce
+
+JOBS = TopicPartition("jobs", 0)
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BarnabasNode]:
+    settings = {**PATIENT, "group.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0"}
+    settings["metrics.port"] = str(free_ports(1)[0])
+    with running_node(tmp_path_factory.mktemp("groups"), settings) as running:
+        yield running
+
+
+@pytest.fixture
+def run(node: BarnabasNode) -> Commands:
+    return Commands(node.bootstrap)
+
+
+@pytest.fixture
+def client(node: BarnabasNode) -> Iterator[Client]:
+    with Client(parse_addresses(node.bootstrap)) as connected:
+        yield connected
+
+
+def test_a_queue_shows_which_records_are_with_whom(node: BarnabasNode, run: Commands, client: Client) -> None:
+    run.text("topic create jobs")
+    wait_until(lambda: list_offsets(client, {JOBS: LATEST}))
+    assert [produce(node.bootstrap, "jobs", b"a job") for _ in range(5)] == [0] * 5, "a batch each"
+    new_queue(client, "workers", "jobs")
+    worker = holding(client, "workers", "jobs", 1)
+    for _ in range(3):
+        wait_until(lambda: worker.poll(0.2, 1))
+    worker.acknowledge(JOBS, {1: Acknowledgement.ACCEPT, 2: Acknowledgement.RELEASE})
+
+    (told,) = run.rows("explain group workers")
+    member = f"barnabas at 127.0.0.1 ({worker.member_id[:8]})"
+    runs = [(run["first"], run["deliveries"], run["member"]) for run in told["shares"][0]["runs"]]
+    assert runs == [(0, 1, member), (2, 1, None), (3, 1, member)]
+    assert re.search(r"Offset 0 of jobs-0 went to barnabas .* ago, in delivery 1;", "\n".join(told["explanation"]))
+    assert "Offset 2 of jobs-0 came back, and waits for delivery 2." in told["explanation"]
+    assert worker.member_id.encode() not in get(Address("127.0.0.1", node.metrics_port), "/diagnosis")[2], (
+        "the page needs no login"
+    )
+
+    (described,) = run.rows("group describe workers")
+    assert (described["type"], described["lag"], described["partitions"][0]["members"]) == ("share", 4, 1)
+    assert {each["group"]: each["lag"] for each in run.rows("top -n 1 -i 0.2")[0]["groups"]}["workers"] == 4
+    assert "stop them first" in run.refusal("group seek workers --to start -y")
+
+    def value(name: str, **labels: str) -> list[float]:
+        page = samples_of(scrape(node.metrics_port))
+        return [each.value for each in page if each.name.endswith(name) and labels.items() <= each.labels.items()]
+
+    assert value("inflightmessagecount", group="workers") == [4]
+    assert value("share_group_count", state="Stable") == value("group_count", protocol="share") == [1]
+    worker.close()
+    assert value("share_group_lag", group="workers", topic="jobs") == [4], "also without members"
+
+
+def test_a_streams_group_shows_why_it_is_not_ready_and_which_tasks_wait(run: Commands, client: Client) -> None:
+    def explained() -> str:
+        return "\n".join(run.rows("explain group totals")[0]["explanation"])
+
+    run.text("topic create orders -p 2")
+    first = StreamsMember(client, "totals", "first", "orders", "refunds")
+    first.beat()
+    assert "No task runs, because it reads refunds, which does not exist" in explained()
+    run.text("topic create refunds -p 1")
+    first.beat()
+    assert re.search("No task runs, because its coordinator says: .*partitions", explained())
+    run.text("topic alter refunds -p 2")
+    first.take(2)
+    StreamsMember(client, "totals", "second", "orders", "refunds").beat()
+    assert re.search(r"Task 0_\d goes to barnabas .*, which waits for barnabas .* to give it up", explained())
+    (described,) = run.rows("group describe totals")
+    assert {each["member"]: each["active_tasks"] for each in described["members"]} == {
+        "first": ["0_0", "0_1"],
+        "second": [],
+    }
+    assert [each["member"] for each in described["partitions"]] == ["first"] * 4
+
+
+def test_a_group_that_reads_no_topics_is_found_by_its_name_alone(run: Commands, client: Client) -> None:
+    member = Membership(Application("schema-registry", None, "sr", "v0", b"{}", 600_000, 600_000), client, client)
+    member.sync(client.retry(member.join))
+    (described,) = run.rows("group describe schema-registry")
+    assert (described["protocol"], described["state"], len(described["members"])) == ("sr", "Stable", 1)
+    assert "schema-registry" not in run.text("group list")
+    assert "schema-registry" in run.text("group list --all")
+    assert "share work by the protocol sr" in run.text("explain group schema-registry")
