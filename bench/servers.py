@@ -8,7 +8,7 @@ from __future__ import annotations
 import socket
 import struct
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -72,8 +72,8 @@ class Barnabas:
     name = "barnabas"
     replicas = 1
 
-    def __init__(self, directory: Path, stores: Stores | None = None) -> None:
-        self._node = BarnabasNode(directory, INTERNAL_TOPICS)
+    def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
+        self._node = BarnabasNode(directory, {**INTERNAL_TOPICS, **properties})
         self._node.port = free_ports(1)[0]
         if stores is not None:
             self._node.properties |= stores.of_server(self._node.bootstrap, "127.0.0.1:0")
@@ -107,8 +107,8 @@ class Kafka:
     name = "kafka"
     replicas = 1
 
-    def __init__(self, directory: Path, stores: Stores | None = None) -> None:
-        self._kafka = ApacheKafka(directory, properties=INTERNAL_TOPICS, heap="1g", jvm=MEASURED)
+    def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
+        self._kafka = ApacheKafka(directory, properties={**INTERNAL_TOPICS, **properties}, heap="1g", jvm=MEASURED)
         if stores is not None:
             controller = f"127.0.0.1:{self._kafka.controller_port}"
             self._kafka.properties |= stores.of_server(self._kafka.bootstrap, controller)
