@@ -23,7 +23,7 @@ from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, Unu
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
 from broker.sharing.sharing import Sharing
-from protocol.errors import ApiError, DecodeError, StorageError
+from protocol.errors import ApiError, DecodeError
 from protocol.records.batch import HEADER_BYTES, iter_batches
 from protocol.records.builder import RecordsBuilder
 from protocol.records.record import Header, Record, encode_record
@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 
 REJECTED: Final = "Offset rejected by client."
 OVER_LIMIT: Final = "Offset delivery count exceeded the threshold."
-RECORDS_AT_ONCE: Final = 500
+RECORDS_AT_ONCE: Final = 100
 READ_BYTES: Final = 1024 * 1024
 TOLD_AGAIN_S: Final = 60.0
 
@@ -93,13 +93,14 @@ class DeadLetters:
                 if self._log_throttle.is_due(what, self._node.clock.monotonic()):
                     log.error("records of %s are archived without %s: %s", source.replica.topic_partition, what, error)
                 return
-            except (ApiError, OSError, StorageError) as error:
+            except Exception as error:  # The records stay in flight, whatever has failed.
                 await asyncio.sleep(retry.failed(error))
                 continue
             retry.succeeded()
             counters.dead_letters += count
             for _ in range(count):
                 letters.popleft()
+            await asyncio.sleep(0)
 
     async def _write_some(self, source: SharePartition, letters: list[Letter]) -> int:
         """Writes one batch, and returns how many of the letters it has."""
@@ -153,10 +154,10 @@ def _read(source: Log, offsets: Sequence[int], max_decompressed_bytes: int) -> d
     """Returns the records at the first of the offsets, of about READ_BYTES. None is one that is gone or unreadable."""
     found: dict[int, Record | None] = {}
     batch: dict[int, Record] = {}
-    size = 0
+    covered, size = range(0), 0
     for offset in offsets:
-        if offset not in batch:
-            batch = _batch_at(source, offset, max_decompressed_bytes)
+        if offset not in covered:
+            covered, batch = _batch_at(source, offset, max_decompressed_bytes)
         record = found[offset] = batch.get(offset)
         size += 0 if record is None else len(record.key or b"") + len(record.value or b"")
         if size >= READ_BYTES:
@@ -164,10 +165,14 @@ def _read(source: Log, offsets: Sequence[int], max_decompressed_bytes: int) -> d
     return found
 
 
-def _batch_at(source: Log, offset: int, max_decompressed_bytes: int) -> dict[int, Record]:
+def _batch_at(source: Log, offset: int, max_decompressed_bytes: int) -> tuple[range, dict[int, Record]]:
+    """Returns the offsets from this one to the end of its batch, and the records that they have."""
+    covered = range(offset, offset + 1)
     try:
-        data = source.read(offset, 1, max_offset=source.log_end_offset).read()
-        batches = [batch for batch in iter_batches(data) if not batch.is_control]
-        return {record.offset: record for batch in batches for record in batch.records(max_decompressed_bytes)}
+        for batch in iter_batches(source.read(offset, 1, max_offset=source.log_end_offset).read()):
+            covered = range(offset, batch.next_offset)
+            if not batch.is_control:
+                return covered, {record.offset: record for record in batch.records(max_decompressed_bytes)}
     except (ApiError, DecodeError):
-        return {}
+        pass  # Retention has taken them, or they are damaged. The headers still say where they were.
+    return covered, {}

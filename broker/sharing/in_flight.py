@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.coordinator.share_state.values import StateBatch
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
@@ -23,6 +23,8 @@ from protocol.errors import ApiError, ErrorCode
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgements."""
 _COUNT_MAX: Final = 2**31 - 1
+_Range: TypeAlias = tuple[int, int, int]
+"""First offset, last offset and type of acknowledgement."""
 
 
 class AcknowledgementBatch(Protocol):
@@ -75,11 +77,11 @@ class InFlight:
     ) -> Change:
         """Applies all acknowledgements, or raises ApiError and applies none. Offsets below the start are ignored."""
         runs = self.runs
-        ranges = [each for batch in batches for each in _ranges(batch) if each[1] >= runs.start_offset]
-        self._check(member_id, ranges, settings)
+        asked = (each for batch in batches for each in _ranges(batch, runs.start_offset))
+        ranges = list(self._checked(member_id, asked, settings))
         changed = []
         for first_offset, last_offset, kind in ranges:
-            self._counters.acknowledged[kind] += last_offset - max(first_offset, runs.start_offset) + 1
+            self._counters.acknowledged[kind] += last_offset - first_offset + 1
             for whole in runs.between(first_offset, last_offset):
                 run = runs.part(whole, first_offset, last_offset)
                 if kind == RENEW:
@@ -137,7 +139,7 @@ class InFlight:
             self._counters.over_delivery_limit += run.size
         return ARCHIVING if settings.dead_letter_topic else ARCHIVED
 
-    def _check(self, member_id: str, ranges: Sequence[tuple[int, int, int]], settings: ShareSettings) -> None:
+    def _checked(self, member_id: str, ranges: Iterable[_Range], settings: ShareSettings) -> Iterator[_Range]:
         runs, previous = self.runs, -1
         for first_offset, last_offset, kind in ranges:
             if last_offset >= runs.end_offset:
@@ -153,6 +155,7 @@ class InFlight:
                 raise ApiError(
                     ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group."
                 )
+            yield first_offset, last_offset, kind
 
 
 def _not_held(run: Run, first_offset: int) -> str:
@@ -160,13 +163,15 @@ def _not_held(run: Run, first_offset: int) -> str:
     return f"The member holds no lock on offset {max(run.first_offset, first_offset)}, which is {state}."
 
 
-def _ranges(batch: AcknowledgementBatch) -> Iterator[tuple[int, int, int]]:
-    """Yields first offset, last offset and type for each stretch of one type."""
-    kinds, offset = batch.acknowledge_types, batch.first_offset
+def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
+    """Yields each stretch of one type, from the start offset on."""
+    kinds, offset = batch.acknowledge_types, max(batch.first_offset, start_offset)
+    if offset > batch.last_offset:
+        return
     if len(kinds) == 1:
         yield offset, batch.last_offset, kinds[0]
         return
-    for kind, same in groupby(kinds):
+    for kind, same in groupby(kinds[offset - batch.first_offset :]):
         count = len(list(same))
         yield offset, offset + count - 1, kind
         offset += count

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeAlias
 
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.deferred import Deferred
@@ -77,14 +77,17 @@ class ShareGroup:
         self.manager.forget_if_empty(self)
 
 
-class Acknowledgements(Deferred[None]):
-    """The acknowledgements of one request. Once it is done, `errors` has the outcome for each partition."""
+Errors: TypeAlias = dict[PartitionId, ApiError | None]
+
+
+class Acknowledgements(Deferred[Errors]):
+    """The acknowledgements of one request. The result is `errors`, with the outcome for each partition."""
 
     __slots__ = ("_open", "errors")
 
     def __init__(self) -> None:
         super().__init__()
-        self.errors: dict[PartitionId, ApiError | None] = {}
+        self.errors: Errors = {}
         self._open = 1
 
     def add(self, session: ShareSession, partition_id: PartitionId, batches: Sequence[AcknowledgementBatch]) -> None:
@@ -108,7 +111,7 @@ class Acknowledgements(Deferred[None]):
     def _one_less(self) -> None:
         self._open -= 1
         if not self._open:
-            self.give(None)
+            self.give(self.errors)
 
 
 class SharePartitionManager:
@@ -196,7 +199,8 @@ class SharePartitionManager:
             partitions = partitions[turn:] + partitions[:turn]
         fetch = ShareFetch(taker, limits, partitions, answers)
         fetch.start()
-        session.fetch = None if fetch.done() else fetch
+        if not fetch.done():
+            session.wait_with(fetch)
         return fetch
 
     def why_not_led(self, partition_id: PartitionId) -> ErrorCode:

@@ -52,10 +52,6 @@ class ShareSession:
         self.fetch: ShareFetch | None = None
         """The fetch that waits."""
 
-    @property
-    def is_waiting(self) -> bool:
-        return self.fetch is not None and not self.fetch.done()
-
     def update(self, added: Iterable[PartitionId], forgotten: Iterable[PartitionId]) -> None:
         partitions = self.partitions
         for each in added:
@@ -69,7 +65,15 @@ class ShareSession:
     def end_fetch(self) -> None:
         fetch, self.fetch = self.fetch, None
         if fetch is not None:
-            fetch.finish()
+            fetch.give_up()
+
+    def wait_with(self, fetch: ShareFetch) -> None:
+        self.fetch = fetch
+        fetch.add_done_callback(self._forget)
+
+    def _forget(self, fetch: ShareFetch) -> None:
+        if self.fetch is fetch:
+            self.fetch = None  # Its answer keeps files open.
 
 
 class ShareSessions:

@@ -48,14 +48,14 @@ class ShareFetch(Deferred[None]):
     def start(self) -> None:
         limits = self._limits
         if not self.partitions or self._attempt(is_last=limits.max_wait_ms <= 0):
-            self.finish()
+            self.give(None)
             return
         self._timer = asyncio.get_running_loop().call_later(limits.max_wait_ms / 1000, self.look, True)
         for partition in self.partitions:
             partition.waiters[self] = None
 
     def look(self, is_last: bool = False) -> None:
-        if self.done():
+        if self._timer is None:
             return
         try:
             is_complete = self._attempt(is_last=is_last)
@@ -64,12 +64,13 @@ class ShareFetch(Deferred[None]):
             self.set_exception(error)
             return
         if is_complete:
-            self.finish()
+            self._stop_waiting()
+            self.give(None)
 
-    def finish(self) -> None:
-        """Ends it with the answers that it has."""
+    def give_up(self) -> None:
+        """Acquires nothing from now on. The answer leaves after the request that the caller is working on."""
         self._stop_waiting()
-        self.give(None)
+        asyncio.get_running_loop().call_soon(self.give, None)
 
     def cancel(self) -> bool:
         self._stop_waiting()

@@ -37,6 +37,8 @@ log = logging.getLogger(__name__)
 
 SEARCHES_AT_ONCE: Final = 4
 """How often one turn of the loop looks further, after finding only gaps and aborted records."""
+_TICK_S: Final = 0.001
+"""A timer may come that much early, and would then find no lock that has ended."""
 _LAST: Final = attrgetter("last_offset")
 _TOLD_AS: Final = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -303,7 +305,7 @@ class SharePartition:
         if self._timer is not None:
             self._timer.cancel()
         self._timer_due_s = end_s
-        self._timer = self._loop.call_later(max(0.0, end_s - self._node.clock.monotonic()), self._expire)
+        self._timer = self._loop.call_later(max(0.0, end_s - self._node.clock.monotonic()) + _TICK_S, self._expire)
 
     def _expire(self) -> None:
         assert self._records is not None

@@ -51,7 +51,7 @@ class Sharing:
 
     @property
     def waiting_count(self) -> int:
-        return 0 if self._manager is None else sum(each.is_waiting for each in self._manager.sessions)
+        return 0 if self._manager is None else sum(each.fetch is not None for each in self._manager.sessions)
 
     @property
     def partitions_count(self) -> int:

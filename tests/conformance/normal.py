@@ -14,7 +14,7 @@ from typing import Any
 from protocol.errors import DecodeError
 from protocol.records.batch import RecordBatch, iter_batches
 
-TEXTS = frozenset({"error_message", "batch_index_error_message", "documentation"})
+TEXTS = frozenset({"error_message", "acknowledge_error_message", "batch_index_error_message", "documentation"})
 IDENTITIES = {
     "topic_id": "topic id",
     "member_id": "member id",
@@ -68,6 +68,8 @@ SHUFFLED = frozenset(
         "OffsetDelete",
         "OffsetFetch",
         "Produce",
+        "ShareAcknowledge",
+        "ShareFetch",
         "WriteTxnMarkers",
     }
 )

@@ -16,7 +16,8 @@ from tests.conformance.client import Client
 from tests.conformance.error_codes import FATAL
 from tests.conformance.groups import MEMBER_ID_REQUIRED, alone, values_of_join
 from tests.conformance.inventory import EMPTY, NULL, UNKNOWN_ID, UNKNOWN_INDEX, UNKNOWN_NAME, possible
-from tests.conformance.records import batch
+from tests.conformance.records import batch, fill
+from tests.conformance.share_members import ACCEPT, Member, Queue
 from tests.conformance.table import APIS_SERVED, listeners_of
 from tests.conformance.test_raft_voters import NOBODY, SOME_ID, UNREACHABLE, quorum_of
 from tests.conformance.transactions import partitions_to_add, producer, transaction
@@ -76,6 +77,16 @@ class Scene:
     @cached_property
     def producer(self) -> Values:
         return producer(self.client, self.client.name("x"))
+
+    @cached_property
+    def queue(self) -> Queue:
+        """Its one record is done, so any member may acknowledge it again."""
+        queue = Queue(self.client)
+        member = Member(queue, "first")
+        fill(self.client, queue.topic, batch(b"a"))
+        self.client.quietly("ShareFetch", **member.fetch_values())
+        self.client.quietly("ShareAcknowledge", **member.values((0, 0, ACCEPT)))
+        return queue
 
     def topic(self, *fields: str) -> Values:
         return _chosen(self._topic, fields)
@@ -515,6 +526,17 @@ def list_config_resources(s: Scene) -> Values:
 @request("DescribeTopicPartitions")
 def describe_topic_partitions(s: Scene) -> Values:
     return {"topics": [s.topic("name")], "cursor": {**s.topic("topic_name"), "partition_index": 0}}
+
+
+@request("ShareFetch")
+def share_fetch(s: Scene) -> Values:
+    forgotten = [{"topic_id": s.queue.topic[1], "partitions": [1]}]
+    return Member(s.queue, s.new_name()).fetch_values((0, 0, ACCEPT), forgotten_topics_data=forgotten)
+
+
+@request("ShareAcknowledge")
+def share_acknowledge(s: Scene) -> Values:
+    return Member(s.queue, s.new_name()).values((0, 0, ACCEPT))
 
 
 @request("AddRaftVoter")

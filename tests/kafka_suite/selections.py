@@ -24,7 +24,8 @@ CLIENTS = _classes(
     admin.DeleteTopicTest admin.DynamicGroupConfigIntegrationTest admin.AdminFenceProducersTest
     admin.DescribeProducersWithBrokerIdTest admin.DescribeFeaturesTest admin.ConcurrentListOffsetsRequestTest
     admin.StaticBrokerConfigTest admin.AutoTopicCreationTest admin.ClientTelemetryTest ClientRebootstrapTest
-    MetadataVersionIntegrationTest consumer.PlaintextConsumerTest
+    MetadataVersionIntegrationTest consumer.PlaintextConsumerTest consumer.ShareConsumerTest
+    consumer.ShareConsumerRackAwareTest
     """,
 )
 SERVER = _classes(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.share_requests import acknowledge, fill_in, member_of
-from broker.sharing.manager import Acknowledgements
+from broker.sharing.manager import Errors
 from broker.sharing.sessions import INITIAL_EPOCH, ShareSession
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse
@@ -21,13 +21,13 @@ def handle(request: ShareAcknowledgeRequest, context: RequestContext) -> Handler
     session = context.node.sharing.manager.sessions.resume(group_id, member_id, request.share_session_epoch)
     outcome = acknowledge(request, session, context)
     if outcome.done():
-        return _response(session, outcome, context)
-    return outcome.map(lambda _: _response(session, outcome, context))
+        return _response(session, outcome.errors, context)
+    return outcome.map(lambda errors: _response(session, errors, context))
 
 
-def _response(session: ShareSession, outcome: Acknowledgements, context: RequestContext) -> ShareAcknowledgeResponse:
+def _response(session: ShareSession, errors: Errors, context: RequestContext) -> ShareAcknowledgeResponse:
     answers = {}
-    for partition_id, error in outcome.errors.items():
+    for partition_id, error in errors.items():
         data = answers[partition_id] = ShareAcknowledgeResponse.PartitionData(partition_index=partition_id[1])
         if error is not None:
             data.error_code, data.error_message = error.code, error.message

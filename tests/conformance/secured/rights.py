@@ -88,6 +88,8 @@ NEEDS: dict[str, str] = {
     "PushTelemetry": "",
     "ListConfigResources": "CLUSTER DESCRIBE_CONFIGS",
     "DescribeTopicPartitions": "TOPIC DESCRIBE",
+    "ShareFetch": "GROUP READ, TOPIC READ",
+    "ShareAcknowledge": "GROUP READ, TOPIC READ",
     "AddRaftVoter": "CLUSTER ALTER",
     "RemoveRaftVoter": "CLUSTER ALTER",
     "UpdateRaftVoter": "CLUSTER CLUSTER_ACTION",

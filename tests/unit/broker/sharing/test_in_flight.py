@@ -82,6 +82,7 @@ def test_the_start_passes_only_records_whose_end_is_stored() -> None:
     queue.commit(change)
     assert (queue.runs.start_offset, queue.records.delivery_complete_count) == (25, 0)
     assert queue.acknowledge("anybody", 0, 24, ACCEPT) == []
+    assert queue.acknowledge("a", 23, 25, ACCEPT, ACCEPT, RELEASE) == [(25, 25, AVAILABLE, 1)]
 
 
 def test_released_records_go_first_once_that_is_stored() -> None:

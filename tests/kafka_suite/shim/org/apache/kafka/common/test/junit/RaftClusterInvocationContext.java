@@ -56,6 +56,8 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
                     throw new TestAbortedException("it runs with nodes apart");
                 if (config.isAutoStart())
                     cluster.start();
+                if (context.getRequiredTestClass().getSimpleName().equals("ShareConsumerTest"))
+                    StandIns.meterRenewals(ExternalCluster.runningBrokers().toList());
             },
             (AfterTestExecutionCallback) context -> cluster.stop(),
             new ClusterInstanceParameterResolver(cluster));

@@ -5,7 +5,11 @@ import static org.mockito.Mockito.mock;
 import static org.mockito.Mockito.withSettings;
 
 import java.io.File;
+import com.yammer.metrics.core.Meter;
+import com.yammer.metrics.core.Metric;
+import com.yammer.metrics.core.MetricsRegistry;
 import java.io.IOException;
+import java.lang.reflect.Method;
 import java.io.InputStream;
 import java.net.URI;
 import java.net.URLConnection;
@@ -90,6 +94,7 @@ import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.IntegrationTestUtils;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.config.QuotaConfig;
+import org.apache.kafka.server.metrics.KafkaYammerMetrics;
 import org.apache.kafka.storage.internals.checkpoint.OffsetCheckpointFile;
 import org.apache.kafka.storage.internals.log.LogCleaner;
 import org.apache.kafka.storage.internals.log.LogConfig;
@@ -238,7 +243,26 @@ public final class StandIns {
     private static long sample(ExternalCluster.Node node, MetricName name) throws IOException {
         String labels = name.tags().entrySet().stream()
             .map(tag -> tag.getKey() + "=\"" + tag.getValue() + "\"").collect(Collectors.joining(",", "{", "} "));
-        String start = ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels;
+        return sample(node, ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels);
+    }
+
+    /** Tests of share groups read this meter from the registry of their own JVM, and clear that afterwards. */
+    public static void meterRenewals(Collection<ExternalCluster.Node> brokers) throws ReflectiveOperationException {
+        Meter meter = standIn(Meter.class, Map.of("stop", call -> null, "processWith", call -> null, "count", call -> {
+            long count = 0;
+            for (ExternalCluster.Node node : brokers)
+                count += sample(node, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
+            return count;
+        }));
+        var name = new com.yammer.metrics.core.MetricName("kafka.server", "ShareGroupMetrics", "ackType=Renew");
+        MetricsRegistry registry = KafkaYammerMetrics.defaultRegistry();
+        registry.removeMetric(name);
+        Method add = MetricsRegistry.class.getDeclaredMethod("getOrAdd", name.getClass(), Metric.class);
+        add.setAccessible(true);
+        add.invoke(registry, name, meter);
+    }
+
+    private static long sample(ExternalCluster.Node node, String start) throws IOException {
         String address = Pattern.compile("metrics are served on (http://[^/]+)/").matcher(node.log())
             .results().findFirst().orElseThrow().group(1);
         URLConnection connection = URI.create(address + "/metrics").toURL().openConnection();
