@@ -243,7 +243,7 @@ public final class StandIns {
     private static long sample(ExternalCluster.Node node, MetricName name) throws IOException {
         String labels = name.tags().entrySet().stream()
             .map(tag -> tag.getKey() + "=\"" + tag.getValue() + "\"").collect(Collectors.joining(",", "{", "} "));
-        return sample(node, ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels);
+        return valueOf(node, ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels);
     }
 
     /** Tests of share groups read this meter from the registry of their own JVM, and clear that afterwards. */
@@ -251,7 +251,7 @@ public final class StandIns {
         Meter meter = standIn(Meter.class, Map.of("stop", call -> null, "processWith", call -> null, "count", call -> {
             long count = 0;
             for (ExternalCluster.Node node : brokers)
-                count += sample(node, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
+                count += valueOf(node, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
             return count;
         }));
         var name = new com.yammer.metrics.core.MetricName("kafka.server", "ShareGroupMetrics", "ackType=Renew");
@@ -262,7 +262,7 @@ public final class StandIns {
         add.invoke(registry, name, meter);
     }
 
-    private static long sample(ExternalCluster.Node node, String start) throws IOException {
+    private static long valueOf(ExternalCluster.Node node, String start) throws IOException {
         String address = Pattern.compile("metrics are served on (http://[^/]+)/").matcher(node.log())
             .results().findFirst().orElseThrow().group(1);
         URLConnection connection = URI.create(address + "/metrics").toURL().openConnection();
