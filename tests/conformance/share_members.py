@@ -37,9 +37,9 @@ class Member:
 
     def __init__(self, queue: Queue, name: str, version: int = 2) -> None:
         self._queue, self._name, self._version = queue, name, version
-        self._epoch = 0
+        self._epoch = 1
         deadline = time.monotonic() + READY_DEADLINE_S
-        while not queue.b.quietly("ShareFetch", **self.fetch_values())["responses"]:
+        while not queue.b.quietly("ShareFetch", **self.fetch_values(share_session_epoch=0))["responses"]:
             assert time.monotonic() < deadline
             time.sleep(0.02)
 
