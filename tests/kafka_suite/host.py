@@ -34,6 +34,10 @@ Properties = dict[str, str]
 DEFAULTS = {"offsets.topic.num.partitions": "50", "metrics.port": "0", "log.cleaner.dedupe.buffer.size": "2097152"}
 # What a test says of the cluster that it expects, and this one decides.
 DECIDED_HERE = ("advertised.listeners", "controller.quorum.voters", "controller.quorum.bootstrap.servers")
+# For tests that have Kafka keep the state of share groups nowhere. It is always kept here, also by a single broker.
+STATE_ON_ONE_BROKER = {
+    f"share.coordinator.state.topic.{name}": "1" for name in ("num.partitions", "replication.factor", "min.isr")
+}
 DIRECTORIES = ("log.dirs", "log.dir", "metadata.log.dir")
 # Keys of what is not served that a test sets only to see how they are described.
 ONLY_SHOWN = ("ssl.truststore.password",)
@@ -105,6 +109,8 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
     for key in DIRECTORIES:
         if key in extra:
             extra[key] = ",".join(str(Path(directory).resolve()) for directory in extra[key].split(","))
+    if extra.get("group.share.persister.class.name") == "":
+        extra = STATE_ON_ONE_BROKER | extra
     if not node.is_broker:
         extra["listeners"] = "CONTROLLER://localhost:0"
     if "listeners" in extra:
