@@ -125,9 +125,7 @@ class _Heartbeat:
         """Returns the member with its target assignment, less the topics that it has given up since."""
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)
-        # The interval spares members needless changes. While nothing is assigned, it would only keep them idle.
-        may_assign = not group.covered or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)
-        if target_epoch < epoch and may_assign:
+        if target_epoch < epoch and self._may_assign(member):
             target_epoch, target = epoch, self._assign(member, epoch)
         if member.epoch == target_epoch and epoch == group.epoch:
             return member
@@ -138,6 +136,12 @@ class _Heartbeat:
         if after != member:
             self._new.append(records.current_record(group.group_id, after))
         return after
+
+    def _may_assign(self, member: ShareMember) -> bool:
+        """The interval spares members needless changes. It does not delay the first partitions of a group."""
+        group = self._group
+        is_first = not group.covered and bool(_assignable(group, member.topics, self._groups.topics))
+        return is_first or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)
 
     def _assign(self, updated: ShareMember, epoch: int) -> Partitions:
         """Records a new target assignment, and returns the member's part."""
@@ -165,11 +169,12 @@ class _Heartbeat:
         group, interval_ms = self._group, self._timings.heartbeat_interval_ms
         if member.assigned:
             return interval_ms
+        if is_lacking and (epoch > group.epoch or self._now_ms - group.recorded_ms < SHORT_INTERVALS_FOR_MS):
+            return min(interval_ms, SHORT_INTERVAL_MS)
         if member.epoch < epoch:
             due_in_ms = group.assigned_ms + self._timings.assignment_interval_ms - self._now_ms
             return min(interval_ms, max(due_in_ms, SHORT_INTERVAL_MS))
-        is_recent = epoch > group.epoch or self._now_ms - group.recorded_ms < SHORT_INTERVALS_FOR_MS
-        return min(interval_ms, SHORT_INTERVAL_MS) if is_lacking and is_recent else interval_ms
+        return interval_ms
 
 
 def _assignable(group: ShareGroup, names: frozenset[str], topics: Topics) -> Partitions:

@@ -97,6 +97,15 @@ async def test_partitions_are_assigned_as_soon_as_they_have_their_state() -> Non
     assert len(worker.bench.log.records(PARTITION)) == count
 
 
+async def test_a_topic_that_comes_later_takes_one_epoch() -> None:
+    worker = Worker(await started())
+    worker.send("w")
+    worker.bench.create_topic("w", 1)
+    assert (worker.send().heartbeat_interval_ms, worker.epoch) == (100, 2)
+    await run_tasks()
+    assert (worker.send().member_epoch, worker.assigned) == (3, {"w": [0]})
+
+
 async def test_more_members_than_partitions_all_get_one() -> None:
     bench = await started()
     workers = [await Worker(bench, str(number)).settle("t") for number in range(6)]
