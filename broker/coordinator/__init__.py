@@ -1,4 +1,4 @@
-"""Groups and transactions: event-sourced state machines over internal topics.
+"""Groups, transactions and share state: event-sourced state machines over internal topics.
 
 `runtime/` runs a shard for each partition that this broker leads. A request reads the shard's state and returns
 records, a reply and timers. The records are appended and then replayed into the state. The reply leaves when the high

@@ -15,7 +15,7 @@ import pytest
 from tests.conformance.cases import Case, Cases
 from tests.conformance.client import Client, Exchange
 from tests.conformance.differences import excused
-from tests.conformance.inventory import Finding, findings, gathered, recorded
+from tests.conformance.inventory import Finding, codes, findings, gathered, recorded
 from tests.conformance.normal import Normaliser
 from tests.conformance.table import import_cases
 from tests.conformance.transactions import producer
@@ -134,7 +134,7 @@ def differences(expected: Any, actual: Any, where: str = "") -> Iterator[tuple[s
         yield where, expected, actual
 
 
-def warm_up(port: int, client: Client | None = None) -> Ports:
+def warm_up(port: int, client: Client | None = None, *, with_share_state: bool = True) -> Ports:
     """Until producer ids are given and groups have their coordinators: both begin with a moment of refusals. `client`
     asks, if not anybody may."""
     client = client or Client(port, "warm-up")
@@ -143,8 +143,6 @@ def warm_up(port: int, client: Client | None = None) -> Ports:
     client.await_topic("__consumer_offsets", 3)
     client.quietly("FindCoordinator", key_type=1, coordinator_keys=["any"])
     client.await_topic("__transaction_state", 3)
-    client.quietly("FindCoordinator", key_type=2, coordinator_keys=[f"any:{'A' * 22}:0"])
-    client.await_topic("__share_group_state", 3)
     for number in range(20):
         producer(client, f"warm-up-{number}")
     while (  # the id last, so that both brokers have given one when this is over
@@ -154,10 +152,22 @@ def warm_up(port: int, client: Client | None = None) -> Ports:
     ):
         assert time.monotonic() < deadline
         time.sleep(0.05)
+    if with_share_state:
+        _warm_up_share_state(client)
     metadata_log = {"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}
     (controller,) = client.quietly("DescribeQuorum", topics=[metadata_log])["nodes"]
     client.close()
     return Ports(port, controller["listeners"][0]["port"])
+
+
+def _warm_up_share_state(client: Client) -> None:
+    client.quietly("FindCoordinator", key_type=2, coordinator_keys=[f"any:{'A' * 22}:0"])
+    topics = [{"topic_id": client.await_topic("__share_group_state", 3), "partitions": [{"partition": 0}]}]
+    deadline = time.monotonic() + 30
+    for group in "abcdef":  # Their keys hash to all three partitions.
+        while any(codes(client.quietly("ReadShareGroupStateSummary", group_id=group, topics=topics))):
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
 
 
 @contextmanager

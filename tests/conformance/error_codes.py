@@ -16,6 +16,14 @@ _TRANSACTION = (
     f"{_COORDINATOR} INVALID_REQUEST INVALID_PRODUCER_ID_MAPPING PRODUCER_FENCED INVALID_PRODUCER_EPOCH "
     "CONCURRENT_TRANSACTIONS TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 )
+_SHARE_STATE = f"{_COORDINATOR} CLUSTER_AUTHORIZATION_FAILED INVALID_REQUEST UNKNOWN_TOPIC_OR_PARTITION"
+_SHARE_OFFSETS = (
+    f"{_GROUP} GROUP_ID_NOT_FOUND NON_EMPTY_GROUP UNKNOWN_TOPIC_OR_PARTITION TOPIC_AUTHORIZATION_FAILED "
+    "UNSUPPORTED_VERSION"
+)
+_SHARE_GROUP_APIS = (
+    "ShareGroupHeartbeat ShareGroupDescribe DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets"
+)
 _CONTROLLER = "CLUSTER_AUTHORIZATION_FAILED NOT_CONTROLLER REQUEST_TIMED_OUT"
 _LEADER = "UNKNOWN_TOPIC_OR_PARTITION TOPIC_AUTHORIZATION_FAILED NOT_LEADER_OR_FOLLOWER KAFKA_STORAGE_ERROR"
 _EPOCHS = "FENCED_LEADER_EPOCH UNKNOWN_LEADER_EPOCH"
@@ -63,6 +71,18 @@ ANSWERS: dict[str, str] = {
     "TOPIC_AUTHORIZATION_FAILED",
     "ConsumerGroupDescribe": f"{_GROUP} GROUP_ID_NOT_FOUND TOPIC_AUTHORIZATION_FAILED UNSUPPORTED_VERSION",
     "SaslHandshake": "ILLEGAL_SASL_STATE UNSUPPORTED_SASL_MECHANISM",
+    "ShareGroupHeartbeat": f"{_COORDINATOR} GROUP_AUTHORIZATION_FAILED GROUP_ID_NOT_FOUND INVALID_REQUEST "
+    "UNSUPPORTED_VERSION UNKNOWN_MEMBER_ID FENCED_MEMBER_EPOCH GROUP_MAX_SIZE_REACHED TOPIC_AUTHORIZATION_FAILED",
+    "ShareGroupDescribe": f"{_GROUP} GROUP_ID_NOT_FOUND TOPIC_AUTHORIZATION_FAILED UNSUPPORTED_VERSION",
+    "DescribeShareGroupOffsets": f"{_COORDINATOR} GROUP_AUTHORIZATION_FAILED TOPIC_AUTHORIZATION_FAILED "
+    "UNSUPPORTED_VERSION UNKNOWN_SERVER_ERROR",
+    "AlterShareGroupOffsets": _SHARE_OFFSETS,
+    "DeleteShareGroupOffsets": _SHARE_OFFSETS,
+    "InitializeShareGroupState": f"{_SHARE_STATE} FENCED_STATE_EPOCH",
+    "ReadShareGroupState": f"{_SHARE_STATE} FENCED_LEADER_EPOCH",
+    "WriteShareGroupState": f"{_SHARE_STATE} FENCED_LEADER_EPOCH FENCED_STATE_EPOCH",
+    "DeleteShareGroupState": _SHARE_STATE,
+    "ReadShareGroupStateSummary": _SHARE_STATE,
     "ApiVersions": "UNSUPPORTED_VERSION INVALID_REQUEST REBOOTSTRAP_REQUIRED",
     "CreateTopics": f"{_CONTROLLER} TOPIC_ALREADY_EXISTS INVALID_TOPIC_EXCEPTION INVALID_PARTITIONS "
     "INVALID_REPLICATION_FACTOR INVALID_REPLICA_ASSIGNMENT INVALID_CONFIG INVALID_REQUEST POLICY_VIOLATION "
@@ -185,6 +205,19 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
         "KAFKA_STORAGE_ERROR",
         "Needs a disk that fails: tests/crash and tests/scenarios have it, without Apache Kafka beside it.",
     ),
+    Unprovoked(
+        _COORDINATOR,
+        "One node coordinates all share groups and their state; tests/unit has them.",
+        f"{_SHARE_GROUP_APIS} InitializeShareGroupState ReadShareGroupState WriteShareGroupState "
+        "DeleteShareGroupState ReadShareGroupStateSummary",
+    ),
+    Unprovoked("UNSUPPORTED_VERSION", "Is said at share.version 0; tests/unit has that.", _SHARE_GROUP_APIS),
+    Unprovoked("COORDINATOR_NOT_AVAILABLE", "The internal topics exist before the first case.", "FindCoordinator"),
+    Unprovoked(
+        "UNKNOWN_TOPIC_OR_PARTITION",
+        "Needs a topic that was deleted a moment ago, whose state is still there.",
+        "ReadShareGroupState WriteShareGroupState",
+    ),
     Unprovoked("REPLICA_NOT_AVAILABLE", "The one node leads every partition that it has."),
     Unprovoked(
         "NOT_LEADER_OR_FOLLOWER",
@@ -281,7 +314,7 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
     ),
     Unprovoked(
         "GROUP_ID_NOT_FOUND",
-        "Only share groups have no offsets; they are not served yet.",
+        "Only share groups cause it, and Apache Kafka then answers that there are no offsets.",
         "OffsetFetch",
     ),
     Unprovoked(

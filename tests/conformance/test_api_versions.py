@@ -112,7 +112,7 @@ def of_an_unknown_kind(b: Client, v: int) -> None:
 
 
 @cases("FindCoordinator", [6])
-def of_shares_that_are_off(b: Client, v: int) -> None:
+def of_share_partitions(b: Client, v: int) -> None:
     for key in ("g:AAAAAAAAAAAAAAAAAAAAAA:0", "nonsense", "g:AAAAAAAAAAAAAAAAAAAAAA:x", ""):
         b.ask("FindCoordinator", v, coordinator_keys=[key], key_type=2)
 

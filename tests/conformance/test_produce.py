@@ -266,24 +266,20 @@ def to_an_internal_topic(b: Client, v: int) -> None:
 
 
 @cases("Produce", LAST)
-def to_an_internal_topic_made_by_hand(b: Client, v: int) -> None:
-    """Only the client id of Kafka's own admin may write there."""
+def to_an_internal_topic_as_an_admin(b: Client, v: int) -> None:
+    """Only the client id of Kafka's own admin may write there. Its batch is damaged, so that the coordinator's log
+    stays as it is."""
     name = "__share_group_state"
-    # Apache Kafka has made it by now if another case has asked it for the coordinator of a share group.
-    b.quietly("DeleteTopics", 6, topics=[{"name": name}], timeout_ms=30000)
-    topic = {"name": name, "num_partitions": 1, "replication_factor": 1}
-    b.ask("CreateTopics", 7, topics=[topic], timeout_ms=30000)
     topic_id = b.await_topic(name)
     for acks in (-1, 1, 2):
         produced(b, v, (name, topic_id), batch(b"x"), acks=acks)
-    produced(b, v, (name, topic_id), batch(b"x"), partition=1)
-    data = [{"index": 0, "records": batch(b"allowed")}]
+    produced(b, v, (name, topic_id), batch(b"x"), partition=3)
+    data = [{"index": 0, "records": changed(batch(b"allowed"), 17, ">I", 0)}]
     topics = [{"name": name, "topic_id": topic_id, "partition_data": data}]
     values = {"acks": -1, "timeout_ms": 10000, "topic_data": topics}
     connection = b.connect()
-    b.note("as an admin", connection.receive("Produce", v, connection.send("Produce", v, values, "__admin_client")))
-    stored(b, (name, topic_id))
-    b.ask("DeleteTopics", 6, topics=[{"name": name}], timeout_ms=30000)
+    answer = connection.receive("Produce", v, connection.send("Produce", v, values, "__admin_client"))
+    b.note("as an admin", answer["responses"][0]["partition_responses"][0]["error_code"])
 
 
 def init(b: Client, v: int = 5, **values: Any) -> Answer:

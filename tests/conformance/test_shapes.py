@@ -6,13 +6,14 @@ A new API needs a row in REQUESTS; the rest follows from its schema.
 from __future__ import annotations
 
 import copy
+import time
 from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import Any
 
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
-from tests.conformance.client import Client
+from tests.conformance.client import READY_DEADLINE_S, Client
 from tests.conformance.error_codes import FATAL
 from tests.conformance.groups import MEMBER_ID_REQUIRED, alone, values_of_join
 from tests.conformance.inventory import EMPTY, NULL, UNKNOWN_ID, UNKNOWN_INDEX, UNKNOWN_NAME, possible
@@ -90,6 +91,16 @@ class Scene:
 
     def topic(self, *fields: str) -> Values:
         return _chosen(self._topic, fields)
+
+    @cached_property
+    def _known_topic(self) -> Values:
+        topic = self._topic
+        self.client.settle()
+        return topic
+
+    def known_topic(self, *fields: str) -> Values:
+        """Apache Kafka's coordinators learn of a topic after the leader of its partitions does."""
+        return _chosen(self._known_topic, fields)
 
     def member(self, *fields: str) -> Values:
         return _chosen(self._member, fields)
@@ -213,6 +224,56 @@ def leave_group(s: Scene) -> Values:
     member = s.new_member()
     leaving = {**_chosen(member, ("member_id", "group_instance_id")), "reason": "because"}
     return {**_chosen(member, ("group_id", "member_id")), "members": [leaving]}
+
+
+def _share_group(s: Scene) -> str:
+    """Returns a new share group without members, whose offset in the topic is recorded."""
+    altered = alter_share_group_offsets(s)
+    s.client.quietly("AlterShareGroupOffsets", **altered)
+    asked = [{"group_id": altered["group_id"], "topics": None}]
+    deadline = time.monotonic() + READY_DEADLINE_S
+    while not s.client.quietly("DescribeShareGroupOffsets", groups=asked)["groups"][0]["topics"]:
+        assert time.monotonic() < deadline
+    return str(altered["group_id"])
+
+
+@request("ShareGroupHeartbeat")
+def share_group_heartbeat(s: Scene) -> Values:
+    topics = [s.topic("name")["name"]]
+    member = {"group_id": _share_group(s), "member_id": "me", "rack_id": "a-rack", "subscribed_topic_names": topics}
+    return {**member, "member_epoch": s.client.quietly("ShareGroupHeartbeat", **member)["member_epoch"]}
+
+
+@request("ShareGroupDescribe")
+def share_group_describe(s: Scene) -> Values:
+    return {"group_ids": [share_group_heartbeat(s)["group_id"]], "include_authorized_operations": True}
+
+
+@request("DescribeShareGroupOffsets")
+def describe_share_group_offsets(s: Scene) -> Values:
+    return {"groups": [{"group_id": _share_group(s), "topics": [{**s.topic("topic_name"), "partitions": [0]}]}]}
+
+
+@request("AlterShareGroupOffsets")
+def alter_share_group_offsets(s: Scene) -> Values:
+    topics = [{**s.known_topic("topic_name"), "partitions": [{"partition_index": 0, "start_offset": 0}]}]
+    return {"group_id": s.client.name(s.new_name()), "topics": topics}
+
+
+@request("DeleteShareGroupOffsets")
+def delete_share_group_offsets(s: Scene) -> Values:
+    return {"group_id": _share_group(s), "topics": [s.topic("topic_name")]}
+
+
+def _share_state(s: Scene, **values: Any) -> Values:
+    topics = [{**s.topic("topic_id"), "partitions": [{"partition": 0, **values}]}]
+    return {"group_id": _share_group(s), "topics": topics}
+
+
+REQUESTS["InitializeShareGroupState"] = lambda s: _share_state(s, state_epoch=9, start_offset=5)
+REQUESTS["WriteShareGroupState"] = lambda s: _share_state(s, state_epoch=9, state_batches=[{"last_offset": 4}])
+for name in ("ReadShareGroupState", "DeleteShareGroupState", "ReadShareGroupStateSummary"):
+    REQUESTS[name] = _share_state
 
 
 @request("SyncGroup")
@@ -646,6 +707,7 @@ def _elements(value: Any) -> Iterator[Values]:
 
 # What Apache Kafka never answers, and waiting for that takes time: cases of their own look at it.
 UNANSWERED = (
+    ("DescribeShareGroupOffsets", "unknown groups.topics.partitions[]"),
     ("AddPartitionsToTxn", f"{EMPTY}transactions[]"),
     ("Produce", f"{NULL}topic_data.partition_data.records"),
     ("JoinGroup", f"{EMPTY}protocols.name"),

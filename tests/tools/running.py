@@ -327,7 +327,7 @@ def left_behind(port: int) -> None:
 
 
 def target_of(port: int, data: Path, files: Path) -> Target:
-    ports = warm_up(port)
+    ports = warm_up(port, with_share_state=False)
     left_behind(port)
     files.mkdir()
     for name, text in FILES.items():

@@ -39,12 +39,16 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
         else:
             keys[partition] = SharePartitionKey(request.group_id, by_name[name].id, index)
     altered = await requests.alter_offsets(request.group_id, {key: asked[each] for each, key in keys.items()})
-    topics: dict[str, Topic] = {}
+    topics = {
+        name: Topic(
+            topic_name=name, topic_id=by_name[name].id if name in by_name and name not in refused else ZERO_UUID
+        )
+        for name in map(attrgetter("topic_name"), request.topics)
+    }
     for partition in asked:
         name, index = partition
         result = altered[keys[partition]] if partition in keys else results[partition]
-        topic_id = by_name[name].id if name in by_name and name not in refused else ZERO_UUID
-        topics.setdefault(name, Topic(topic_name=name, topic_id=topic_id)).partitions.append(
+        topics[name].partitions.append(
             Partition(partition_index=index, error_code=result.error, error_message=result.message)
         )
     return AlterShareGroupOffsetsResponse(responses=list(topics.values()))
