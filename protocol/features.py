@@ -2,7 +2,7 @@
 
 This module has the table of metadata versions with the record versions that each writes, the table of the other
 features, the ranges that a node registers and advertises, and the check of a cluster's finalized levels. A level in
-`FEATURES` is raised only when everything that it promises to clients is served. Until then a fresh cluster finalizes 0.
+`FEATURES` is raised only when everything that it promises to clients is served.
 
 Counterpart: MetadataVersion, Feature, QuorumFeatures, BrokerFeatures (KIP-584, KIP-778, KIP-1022).
 """

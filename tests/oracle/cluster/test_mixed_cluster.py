@@ -12,12 +12,10 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-import pytest
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from protocol.features import FEATURES
 from tests.conformance.client import Connection
 from tests.conformance.records import batch
 from tests.support.apache_kafka import CLUSTER_ID, START_DEADLINE_S
@@ -26,7 +24,6 @@ from tests.support.compacted_logs import QUICK_CLEANER, SMALL_SEGMENTS, await_cl
 from tests.support.kafka_peer import java_command
 from tests.support.kafka_tools import run_java
 from tests.support.librdkafka import cluster_of
-from tests.support.node import NodeFailed
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -194,8 +191,7 @@ def test_our_broker_under_a_controller_of_kafka(tmp_path: Path) -> None:
     """Registration, heartbeats, forwarding in envelopes, blocks of producer ids, controlled shutdown."""
     # Apache Kafka lets a broker that stopped cleanly register again when its session is over.
     kafka = KafkaNode(tmp_path / "kafka", CONTROLLER, "", {"broker.session.timeout.ms": "3000"})
-    levels = [f"--feature={name}=0" for name, feature in FEATURES.items() if feature.served == 0]
-    with running(kafka, "--standalone", *levels):
+    with running(kafka, "--standalone"):
         properties = {**PROPERTIES, "controller.quorum.bootstrap.servers": kafka.address}
         cluster = Cluster(tmp_path / "ours", [BROKER, BROKER], properties)
         with running_cluster(cluster):
@@ -212,14 +208,6 @@ def test_our_broker_under_a_controller_of_kafka(tmp_path: Path) -> None:
             second.start()
             wait_until(lambda: alive(admin) == {1, 2}, "it is back")
             assert consume(first.bootstrap, "second", RECORDS) == list(range(RECORDS))
-
-
-def test_a_cluster_with_the_levels_of_kafka_is_refused_with_the_way_out(tmp_path: Path) -> None:
-    kafka = KafkaNode(tmp_path / "kafka", CONTROLLER, "")
-    with running(kafka, "--standalone"):
-        cluster = Cluster(tmp_path / "ours", [BROKER], {"controller.quorum.bootstrap.servers": kafka.address})
-        with pytest.raises(NodeFailed, match=r"kafka-features .* downgrade .*--feature share\.version=0"):
-            cluster.start()
 
 
 def produce_idempotently(node: ClusterNode, topic: str) -> None:
