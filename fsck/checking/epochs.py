@@ -58,6 +58,9 @@ class LeaderEpochCheck:
         entries = self._read(files)
         self._is_there = entries is not None
         self._entries: Sequence[EpochEntry] = entries or ()
+        if entries and end_offset is not None:
+            # Deleted records leave this file at once. A crash may come before the log's new start is written down.
+            self._first_offset = max(first_offset, entries[0].start_offset)
 
     def _read(self, files: ReadableFiles) -> list[EpochEntry] | None:
         if not files.exists(self._path):

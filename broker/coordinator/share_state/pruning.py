@@ -53,8 +53,9 @@ class Pruning:
         self._is_sweep_due = False
 
     def start(self) -> None:
+        """It prunes at once, because a crash may have put the start of the log back."""
         self.sweep_soon()
-        self._timers.schedule(_PRUNE, self._settings.prune_interval_ms, self._prune)
+        self._timers.schedule(_PRUNE, 0, self._prune)
 
     def on_write(self) -> None:
         if self.end_offset - self._swept_offset >= self._records_max:

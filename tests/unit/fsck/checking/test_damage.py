@@ -310,6 +310,13 @@ def test_what_the_next_start_makes_anew_need_not_be_right(suffix: str) -> None:
     assert findings_in(files) == []
 
 
+def test_a_crash_may_leave_epochs_that_begin_behind_the_stored_start_of_the_log() -> None:
+    files = killed(recovery_segment=2)
+    before = findings_in(files)
+    replace(EPOCHS, encode_leader_epochs([Epoch(0, 2), Epoch(1, 45), Epoch(2, 90)]))(files)
+    assert findings_in(files) == before
+
+
 # what the findings promise
 
 

@@ -169,6 +169,5 @@ async def test_a_load_removes_the_state_of_deleted_topics() -> None:
     bench.image = image_with()
     await bench.load()
     bench.time.pass_ms(0)
-    assert bench.kinds() == "Sx"
-    bench.time.pass_ms(INTERVAL_MS)
+    assert [record.value is None for record in bench.log.records(PARTITION)] == [False, True]
     assert bench.kinds() == ""
