@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from broker.node.node import Node
 from broker.replication.replica import Replica
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.records.batch import RecordBatch, iter_batches
 from raft.driver import RaftDriver
 from storage.log import Log
@@ -16,11 +16,14 @@ from tests.simulation.copiers import COPIES
 from tests.simulation.machine import Machine
 from tests.simulation.tables import TABLE
 from tests.simulation.transactors import LEDGER
+from tests.simulation.workers import DEAD_LETTERS
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
 
-TOPICS: Final = frozenset({TOPIC, LEDGER, COPIES, TABLE, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC})
+TOPICS: Final = frozenset(
+    {TOPIC, LEDGER, COPIES, TABLE, DEAD_LETTERS, GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC}
+)
 """That are there to stay."""
 
 

@@ -22,7 +22,7 @@ class HealthCheck(Check):
         await self._stop(world.writers)
         world.is_under_load = False
         await self._until(lambda: self._why_not_read(world.consumers))
-        await self._stop(world.copiers)
+        await self._stop((*world.copiers, *world.workers))
         await self._until(lambda: self._why_not_read(world.readers))
         await self._until(world.topic_check.why_not_gone)
         await self._until(self.why_not_healthy)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from protocol.records.batch import iter_batches
+from protocol.records.record import Record
 from tests.simulation.check import Check, replicas_of, running, whole_log
 from tests.simulation.clients import TOPIC
 
@@ -37,12 +39,14 @@ class RecordCheck(Check):
 def final_records(world: World) -> dict[int, dict[int, bytes]]:
     """Offset to value, by partition, as the leaders have them."""
     found: dict[int, dict[int, bytes]] = {partition: {} for partition in range(world.plan.partitions)}
+    for partition, record in records_at_leaders(world, TOPIC):
+        found[partition][record.offset] = bytes(record.value or b"")
+    return found
+
+
+def records_at_leaders(world: World, topic: str) -> Iterator[tuple[int, Record]]:
     for _, node in running(world.brokers):
         for replica in replicas_of(node):
-            if replica.state.is_leader and replica.topic_partition.topic == TOPIC:
-                found[replica.topic_partition.partition] = {
-                    record.offset: bytes(record.value or b"")
-                    for batch in iter_batches(whole_log(replica.log))
-                    for record in batch.records()
-                }
-    return found
+            if replica.state.is_leader and replica.topic_partition.topic == topic:
+                for batch in iter_batches(whole_log(replica.log)):
+                    yield from ((replica.topic_partition.partition, record) for record in batch.records())

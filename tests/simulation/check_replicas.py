@@ -12,7 +12,7 @@ from unittest.mock import patch
 from broker.metadata.partitions import PartitionRegistration
 from broker.replication.host import ReplicaHost
 from broker.replication.replica import Replica
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.ids import TopicPartition, Uuid
 from storage.log import Log
 from storage.replacing import SegmentReplacement
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 CHANGES: Final = {
     GROUP_METADATA_TOPIC: "group coordinator changes",
     TRANSACTION_STATE_TOPIC: "coordinator changes",
+    SHARE_STATE_TOPIC: "coordinator changes",
 }
 """What it is called that another leads, where that is no leader change of a topic of clients."""
 
@@ -113,8 +114,8 @@ class ReplicaCheck(Check):
         contents: dict[TopicPartition, dict[bytes, list[int]]] = {}
         for machine, node in running(self.world.brokers):
             for replica in replicas_of(node):
-                if replica.topic_partition.topic in COMPACTED:
-                    continue
+                if replica.topic_partition.topic in (*COMPACTED, SHARE_STATE_TOPIC):
+                    continue  # Each replica removes records at its own time.
                 of_partition = contents.setdefault(replica.topic_partition, {})
                 of_partition.setdefault(whole_log(replica.log), []).append(machine.id)
         for partition, found in contents.items():

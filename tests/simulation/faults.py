@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest as Reassignments
@@ -136,10 +136,9 @@ class Faults:
         return None
 
     def _coordinator(self) -> Machine | None:
-        """Of some transactions."""
-        return self._leader(
-            (TRANSACTION_STATE_TOPIC, self._rng.randrange(self._world.partitions[TRANSACTION_STATE_TOPIC]))
-        )
+        """Of some transactions, or of share partitions where there is a queue."""
+        topic = SHARE_STATE_TOPIC if self._world.plan.workers else TRANSACTION_STATE_TOPIC
+        return self._leader((topic, self._rng.randrange(self._world.partitions[topic])))
 
     def _controller(self) -> Machine | None:
         for machine in self._world.machines:

@@ -49,6 +49,8 @@ class Plan:
     drift: float
     has_eligible_leaders: bool = True
     """Whether `eligible.leader.replicas.version` is 1, as in a fresh cluster."""
+    workers: int = 0
+    """Members of a share group, which takes the topic as a queue."""
     floor: dict[str, int] = field(default_factory=dict)
     """Faults go on until so much of each has happened, within reason."""
     kinds: tuple[str, ...] = ()
@@ -74,6 +76,8 @@ FOCUSED: Final = range(1_000_000, 3_000_000)
 """In these seeds a group always uses the consumer protocol, and in every third one the last replica loses its power."""
 LIGHT: Final = range(2_000_000, 3_000_000)
 """These of them leave out transactions, tables and deleted topics, and take less than half of the time."""
+QUEUES: Final = range(3_000_000, 4_000_000)
+"""These seeds are light too. They have a share group in place of the consumer group."""
 OF_TRANSACTIONS: Final = ("commits", "aborts", "fencings", "coordinator changes")
 LAST_REPLICA_FAULTS: Final = (
     *("last_loses_power",) * 6, "isolate", "isolate_leader", "isolate_coordinator", "reset", "slow_links",
@@ -92,20 +96,27 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
-    if seed not in FOCUSED:
+    if seed not in FOCUSED and seed not in QUEUES:
         return plan
     plan = replace(plan, members=rng.choice((2, 3, 4)))
     if seed % 3 == 0:
         plan = _with_last_replica_faults(plan)
-    if seed in LIGHT:
-        floor = {name: least for name, least in plan.floor.items() if name not in OF_TRANSACTIONS}
+    if seed in LIGHT or seed in QUEUES:
+        floor = {name: least for name, least in plan.floor.items() if name not in _left_out(seed)}
         plan = replace(plan, transactors=0, copiers=0, tables=0, recreators=0, faults=5, calm_s=2.0, floor=floor)
-    return plan
+    return replace(plan, workers=plan.members, members=0, committers=0) if seed in QUEUES else plan
+
+
+def _left_out(seed: int) -> tuple[str, ...]:
+    """A share coordinator changes in the place of a transaction coordinator."""
+    if seed in QUEUES:
+        return "commits", "aborts", "fencings"
+    return OF_TRANSACTIONS if seed in LIGHT else ()
 
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the least of everything that a run of this seed shows to count."""
-    return {name: least for name, least in FLOOR.items() if seed not in LIGHT or name not in OF_TRANSACTIONS}
+    return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
 
 
 def _with_last_replica_faults(plan: Plan) -> Plan:

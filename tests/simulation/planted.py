@@ -30,6 +30,7 @@ from storage.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from storage.producer_state import ProducerState
 from tests.simulation.planted_compaction import COMPACTION_BUGS
 from tests.simulation.planted_groups import GROUP_BUGS
+from tests.simulation.planted_queues import QUEUE_BUGS
 from tests.simulation.planted_transactions import TRANSACTION_BUGS
 from tests.simulation.planting import CUTS, POWER, Bug
 
@@ -261,5 +262,6 @@ PLANTED: Final = {
         *TRANSACTION_BUGS,
         *COMPACTION_BUGS,
         *GROUP_BUGS,
+        *QUEUE_BUGS,
     )
 }  # fmt: skip

@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import FOCUSED, draw_plan
+from tests.simulation.plan import FOCUSED, QUEUES, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
-SHORT: Final = (*range(1, 41), FOCUSED[2])
+SHORT: Final = (*range(1, 41), FOCUSED[2], QUEUES[1])
 """In `make test`; together they draw every fault."""
-FIXED: Final = (*range(1, 101), *FOCUSED[:30])
+FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30])
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -29,6 +29,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     2000300: "the checker took a member for an owner whose answer came after the end of its session",
     2000976: "a follower that cut its log was never told the high watermark, since the divergence had carried it",
     2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
+    3000023: "fsck took the leader epochs of a log for damaged whose new start a crash had not let it write down",
 }
 """Seeds of failures that were mended, with what was wrong."""
 
@@ -66,6 +67,11 @@ CAUGHT_BY: Final = {
     "deletions-go-at-once": 1,
     "owners-not-awaited": 5,
     "old-members-commit": 14,
+    "locks-end-together": 1,
+    "holes-count-as-done": 1,
+    "dead-letters-dropped": 1,
+    "updates-forgotten": 1,
+    "snapshots-pruned": 2,
 }
 """For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
 one: `python -m tests.simulation.search` tells to which."""

@@ -16,11 +16,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from unittest.mock import patch
 
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.features import ELIGIBLE_LEADER_REPLICAS_VERSION
 from protocol.ids import uuid_to_string
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from protocol.topic_names import is_internal
 from tests.simulation.check import Check
 from tests.simulation.check_consumers import ConsumerCheck
 from tests.simulation.check_files import FileCheck
@@ -28,6 +30,7 @@ from tests.simulation.check_groups import EpochHistory, GroupCheck, GroupHistory
 from tests.simulation.check_health import HealthCheck
 from tests.simulation.check_images import ImageCheck
 from tests.simulation.check_offsets import OffsetCheck
+from tests.simulation.check_queues import QueueCheck
 from tests.simulation.check_raft import RaftCheck
 from tests.simulation.check_records import RecordCheck
 from tests.simulation.check_replicas import ReplicaCheck
@@ -45,6 +48,7 @@ from tests.simulation.machine import DrawnRandom, Machine
 from tests.simulation.members import Member
 from tests.simulation.network import Network
 from tests.simulation.plan import FOCUSED, Plan, counts_for, plan_of
+from tests.simulation.queue_history import QueueHistory
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
 from tests.simulation.stable_reads import StableReader
@@ -52,6 +56,7 @@ from tests.simulation.table_history import TableHistory
 from tests.simulation.tables import TABLE, TABLE_PARTITIONS, TableLineage, TableReader
 from tests.simulation.transaction_recorder import Recorder
 from tests.simulation.transactors import LEDGER, TransactorLineage
+from tests.simulation.workers import DEAD_LETTERS, LOCK_S, QUEUE, QUEUE_PROPERTIES, Worker, settings_request
 
 CLUSTER_ID: Final = "c2ltdWxhdGVkLWNsdXN0"
 LEDGER_PARTITIONS: Final = 2
@@ -142,6 +147,8 @@ class World:
         self.committers: list[Committer] = []
         self.members: list[GroupMember] = []
         self.recreators: list[Recreator] = []
+        self.workers: list[Worker] = []
+        self.queue_history = QueueHistory(self.violation, LOCK_S * (1 - self.plan.drift))
         self.uses_consumer_protocol = seed % 3 == 2 or seed in FOCUSED
         """Members of groups do; the others use the classic one."""
         self._has_both_protocols = self.uses_consumer_protocol and seed % 2 == 0
@@ -164,6 +171,7 @@ class World:
         self.raft_check = RaftCheck(self)
         self.replica_check = ReplicaCheck(self)
         self.topic_check = TopicCheck(self)
+        self.queue_check = QueueCheck(self)
         self.checks: list[Check] = [
             self.raft_check,
             self.replica_check,
@@ -177,6 +185,7 @@ class World:
             CopyCheck(self),
             TableCheck(self),
             self.topic_check,
+            self.queue_check,
         ]
         self.health = HealthCheck(self)
         self.faults = Faults(self)
@@ -236,6 +245,7 @@ class World:
             stack.enter_context(patch("broker.node.node_listeners.bind_all", self.network.bind_all))
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
+            stack.enter_context(self.queue_check.listening())
             yield
 
     async def _main(self) -> None:
@@ -296,6 +306,7 @@ class World:
                 "transaction.state.log.min.isr": str(plan.min_insync),
                 "default.replication.factor": str(plan.replication_factor),
                 **(CLEANING if plan.tables else {}),
+                **(self._queue_properties() if plan.workers else {}),
                 **plan.properties,
             }
             rng = random.Random(self.rng.randrange(1 << 60))
@@ -306,6 +317,14 @@ class World:
             is_told = node in plan.controllers and not is_left_out
             levels = {ELIGIBLE_LEADER_REPLICAS_VERSION: int(plan.has_eligible_leaders)}
             machine.format(CLUSTER_ID, levels, initial if is_told else None, is_left_out=is_left_out)
+
+    def _queue_properties(self) -> dict[str, str]:
+        return {
+            **QUEUE_PROPERTIES,
+            "share.coordinator.state.topic.num.partitions": str(self.partitions[SHARE_STATE_TOPIC]),
+            "share.coordinator.state.topic.replication.factor": str(self.plan.replication_factor),
+            "share.coordinator.state.topic.min.isr": str(self.plan.min_insync),
+        }
 
     def _quorum(self) -> tuple[str, str, str | None]:
         """The key that names the voters, its value, and whom to format a dynamic quorum with."""
@@ -352,22 +371,30 @@ class World:
                 replication_factor=plan.replication_factor,
                 configs=[
                     CreateTopicsRequest.CreatableTopicConfig(name=name, value=value)
-                    for name, value in {**configs, **(self._table_configs() if topic == TABLE else {})}.items()
+                    for name, value in {**configs, **self._own_configs(topic)}.items()
                 ],
             )
             for topic, count in self.partitions.items()
-            if topic not in INTERNAL_TOPICS
+            if not is_internal(topic)
         ]
         while True:
             answer = await admin.ask_any(CreateTopicsRequest(topics=topics, timeout_ms=5000), CreateTopicsResponse)
             if answer is not None and all(
                 each.error_code in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS) for each in answer.topics
             ):
-                return
+                break
             self.say(f"no topics yet: {answer and answer.topics[0].error_message}")
             await admin.pause(0.5)
+        # A leader that did not know the group's settings yet would begin at the end of the log.
+        while plan.workers and not all(self.queue_check.knows_settings(machine) for machine in self.brokers):
+            await admin.ask_any(settings_request(self.rng), IncrementalAlterConfigsResponse)
+            await admin.pause(0.5)
 
-    def _table_configs(self) -> dict[str, str]:
+    def _own_configs(self, topic: str) -> dict[str, str]:
+        if topic == DEAD_LETTERS:
+            return {"errors.deadletterqueue.group.enable": "true"}
+        if topic != TABLE:
+            return {}
         return {
             "cleanup.policy": "compact",
             "segment.ms": "1000",
@@ -397,6 +424,10 @@ class World:
             is_newer = self.uses_consumer_protocol and (number > 0 or not self._has_both_protocols)
             member = ConsumerMember if is_newer else Member
             self.members.append(self.client(f"member{number}", member, history=self.group_history, **common))
+        for number in range(plan.workers):
+            self.workers.append(
+                self.client(f"worker{number}", Worker, group=QUEUE, history=self.queue_history, **common)
+            )
         configs = {key: value for key, value in plan.topic_configs.items() if key == "flush.messages"}
         replicas = {"replication_factor": plan.replication_factor, "configs": configs}
         for number in range(plan.recreators):
@@ -407,7 +438,7 @@ class World:
             self.tables.append(self.client(f"table{number}", TableLineage, **options))
         if plan.tables:
             self.table_readers.append(self.client("table-reader", TableReader, history=self.table_history))
-        for client in (*self.writers, *self.copiers, *self.readers, *self.table_readers):
+        for client in (*self.writers, *self.copiers, *self.workers, *self.readers, *self.table_readers):
             self.running[client] = task = self.loop.live(client.life, client.run())
             task.add_done_callback(self._on_client_done)
 
@@ -439,4 +470,6 @@ def _partitions(plan: Plan) -> dict[str, int]:
         partitions[TABLE] = TABLE_PARTITIONS
     if plan.copiers:
         partitions[COPIES] = plan.partitions
+    if plan.workers:
+        partitions |= {DEAD_LETTERS: 1, SHARE_STATE_TOPIC: 2}
     return {**partitions, **INTERNAL_TOPICS}

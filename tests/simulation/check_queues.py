@@ -1,0 +1,76 @@
+"""Queues: in the end a worker has accepted each record, or it is in the dead letter topic for a reason.
+
+The check listens at the leaders, because the answer with a delivery may never reach its worker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+from unittest.mock import patch
+
+from broker.metadata.image import ConfigResource, ResourceType
+from broker.sharing.acquiring import Taker
+from broker.sharing.manager import SharePartitionManager
+from broker.sharing.sessions import ShareSession
+from broker.sharing.share_partition import Delivery, SharePartition
+from tests.simulation.check import Check
+from tests.simulation.check_records import final_records, records_at_leaders
+from tests.simulation.machine import Machine
+from tests.simulation.queue_history import Fate, Verdict
+from tests.simulation.workers import DEAD_LETTERS, DELIVERIES_MAX, QUEUE
+
+
+class QueueCheck(Check):
+    def knows_settings(self, machine: Machine) -> bool:
+        if machine.node is None or not machine.is_started:
+            return False
+        return bool(machine.node.quorum.cache.image.configs.of(ConfigResource(ResourceType.GROUP, QUEUE)))
+
+    @contextmanager
+    def listening(self) -> Iterator[None]:
+        history, loop = self.world.queue_history, self.world.loop
+        acquire, close_session = SharePartition.acquire, SharePartitionManager.close_session
+
+        def acquiring(partition: SharePartition, taker: Taker, *arguments: Any, **options: Any) -> Delivery | None:
+            delivery = acquire(partition, taker, *arguments, **options)
+            if delivery is not None:
+                offsets = [offset for run in delivery.runs for offset in range(run.first_offset, run.last_offset + 1)]
+                broker_id, epoch = _broker_id(partition.group.manager), partition.replica.state.leader_epoch
+                history.handed_out(taker.member_id, broker_id, epoch, partition.key.partition, offsets, loop.now)
+            return delivery
+
+        def closing(manager: SharePartitionManager, session: ShareSession) -> None:
+            history.session_ended(session.member_id, _broker_id(manager))
+            close_session(manager, session)
+
+        with (
+            patch.object(SharePartition, "acquire", acquiring),
+            patch.object(SharePartitionManager, "close_session", closing),
+        ):
+            yield
+
+    def finish(self) -> None:
+        world, fates = self.world, self.world.queue_history.fates
+        if not world.plan.workers:
+            return
+        set_aside = set()
+        for _, letter in records_at_leaders(world, DEAD_LETTERS):
+            headers = {name: bytes(value or b"") for name, value in letter.headers}
+            set_aside.add((int(headers["__dlq.errors.partition"]), int(headers["__dlq.errors.offset"])))
+        for partition, records in final_records(world).items():
+            for offset in records:
+                fate = fates.get((partition, offset), Fate())
+                if (partition, offset) not in set_aside:
+                    if Verdict.ACCEPT not in fate.sent:
+                        self.violation(f"lost: offset {offset} of {partition}, after {fate.deliveries} deliveries")
+                elif Verdict.REJECT not in fate.sent and fate.deliveries < DELIVERIES_MAX:
+                    self.violation(f"offset {offset} of {partition} is set aside after {fate.deliveries} deliveries")
+        world.counts["records of queues"] = len(fates)
+        world.counts["deliveries"] = sum(fate.deliveries for fate in fates.values())
+        world.counts["dead letters"] = len(set_aside)
+
+
+def _broker_id(manager: SharePartitionManager) -> int:
+    return manager.node.layers().effective.node_id

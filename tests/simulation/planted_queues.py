@@ -1,0 +1,83 @@
+"""Planted bugs of share groups, at the leaders and at the share coordinator."""
+
+from __future__ import annotations
+
+import math
+from contextlib import AbstractContextManager
+from typing import Any, Final
+from unittest.mock import patch
+
+from broker.coordinator.share_state.pruning import Pruning
+from broker.coordinator.share_state.stored_state import StoredStates
+from broker.coordinator.share_state.values import StateBatch
+from broker.sharing.dead_letters import DeadLetters
+from broker.sharing.in_flight import InFlight
+from broker.sharing.runs import ARCHIVED
+from tests.simulation.planting import Bug
+
+CHANGES: Final = {"workers": 3, "partitions": 1, "calm_s": 3.0, "faults": 6}
+RARE_SNAPSHOTS: Final = {
+    "share.coordinator.snapshot.update.records.per.snapshot": "500",
+    "share.coordinator.cold.partition.snapshot.interval.ms": "600000",
+    "share.coordinator.state.topic.prune.interval.ms": "300",
+}
+DEATHS: Final = ("kill_coordinator", "kill_leader", "kill")
+
+
+def _locks_end_together() -> AbstractContextManager[Any]:
+    right = InFlight.expire
+    return patch.object(InFlight, "expire", lambda records, settings, now_s: right(records, settings, math.inf))
+
+
+def _holes_count_as_done() -> AbstractContextManager[Any]:
+    right = InFlight.__init__
+
+    def wrong(records: InFlight, start_offset: int, stored: list[StateBatch], counters: Any) -> None:
+        end = [StateBatch(start_offset, stored[-1].last_offset, ARCHIVED, 1)] if stored else []
+        right(records, start_offset, end, counters)
+
+    return patch.object(InFlight, "__init__", wrong)
+
+
+def _dead_letters_dropped() -> AbstractContextManager[Any]:
+    right = DeadLetters._write_some
+
+    async def wrong(writer: DeadLetters, source: Any, letters: list[Any]) -> int:
+        return await right(writer, source, letters) if letters[0].is_rejected else 1
+
+    return patch.object(DeadLetters, "_write_some", wrong)
+
+
+def _updates_forgotten() -> AbstractContextManager[Any]:
+    right = StoredStates._replay_update
+
+    def wrong(states: StoredStates, offset: int, key: Any, value: Any) -> None:
+        right(states, offset, key, value)
+        states[key].batches.clear()
+
+    return patch.object(StoredStates, "_replay_update", wrong)
+
+
+def _snapshots_pruned() -> AbstractContextManager[Any]:
+    return patch.object(Pruning, "_oldest_needed", lambda pruning: pruning.end_offset)
+
+
+QUEUE_BUGS: Final = (
+    Bug("locks-end-together", "the end of one lock ends all", _locks_end_together, ("reset",), changes=CHANGES),
+    Bug(
+        "holes-count-as-done", "a new leader skips open records before an acknowledged one", _holes_count_as_done,
+        DEATHS, changes=CHANGES,
+    ),
+    Bug(
+        "dead-letters-dropped", "a record over its delivery limit is dropped", _dead_letters_dropped, ("reset",),
+        changes=CHANGES,
+    ),
+    Bug(
+        "updates-forgotten", "the share coordinator keeps only start offsets", _updates_forgotten, DEATHS,
+        changes=CHANGES,
+    ),
+    Bug(
+        "snapshots-pruned", "the share coordinator deletes snapshots that it needs", _snapshots_pruned,
+        ("kill_coordinator",), changes={**CHANGES, "properties": RARE_SNAPSHOTS},
+    ),
+)  # fmt: skip
