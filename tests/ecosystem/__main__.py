@@ -1,4 +1,4 @@
-"""Kafka Streams, Kafka Connect and Flink at work on three nodes, while they and the nodes are killed.
+"""Kafka Streams, Kafka Connect, Flink and queues at work on three nodes, while they and the nodes are killed.
 
     python -m tests.ecosystem [--kills N] [--seed N] [--only TEXT] [--broker barnabas|kafka] [--nodes N]
 
@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from tests.ecosystem import connect, streams
+from tests.ecosystem import connect, queues, streams
 from tests.ecosystem.brokers import CLEANING, MISSED_SOON, broker_settings
 from tests.ecosystem.compaction import connectors, schemas, stores
 from tests.ecosystem.faults import Faults, Node
@@ -31,6 +31,7 @@ RUNS: Mapping[str, Callable[..., Faults]] = {
     "streams-3.6.2": partial(streams.run, version="3.6.2"),
     "streams-4.3.1": partial(streams.run, version="4.3.1"),
     "connect-4.3.1": connect.run,
+    "queues": queues.run,
     "connectors": connectors.run,
     "schemas": schemas.run,
     "stores-at-least-once": partial(stores.run, guarantee="at_least_once"),

@@ -30,4 +30,10 @@ def broker_settings(nodes: int = 3) -> dict[str, str]:
         "num.partitions": "3",
         "group.min.session.timeout.ms": "1000",
         "transaction.state.log.num.partitions": "3",
+        "share.coordinator.state.topic.replication.factor": replicas,
+        "share.coordinator.state.topic.min.isr": in_sync,
+        "share.coordinator.state.topic.num.partitions": "3",
+        "share.coordinator.snapshot.update.records.per.snapshot": "50",
+        "share.coordinator.state.topic.prune.interval.ms": "5000",
+        "share.coordinator.cold.partition.snapshot.interval.ms": "5000",
     }

@@ -16,7 +16,12 @@ from typing import Protocol
 
 from confluent_kafka.admin import AdminClient
 
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, partition_for
+from protocol.coordinator.partitioning import (
+    GROUP_METADATA_TOPIC,
+    SHARE_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+    partition_for,
+)
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
 from tests.support import wire
 from tests.support.files_check import assert_sound
@@ -58,7 +63,10 @@ class Faults:
         group: str,
         results: Callable[[], int],
         draw: random.Random,
+        *,
+        is_queue: bool = False,
     ) -> None:
+        other, topic = ("share", SHARE_STATE_TOPIC) if is_queue else ("transaction", TRANSACTION_STATE_TOPIC)
         self._nodes = nodes
         self._programs = programs
         self._group = group
@@ -71,7 +79,7 @@ class Faults:
         self._kinds: Mapping[str, Callable[[], int]] = {
             "partition leader": self._partition_leader,
             "group coordinator": lambda: self._coordinator(GROUP_METADATA_TOPIC, self._group),
-            "transaction coordinator": lambda: self._leader(TRANSACTION_STATE_TOPIC),
+            f"{other} coordinator": lambda: self._leader(topic),
             "active controller": self._controller,
         }
 

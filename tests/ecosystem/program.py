@@ -1,4 +1,4 @@
-"""A program of Java that uses the cluster: a process that can be killed, with a log and a scratch directory."""
+"""A program that uses the cluster: a process that can be killed, with a log and a scratch directory."""
 
 from __future__ import annotations
 
@@ -21,23 +21,15 @@ LOGGING = (
 )
 
 
-class Program:
-    """`name` is that of its directory too; `first` comes first on its class path."""
+class AnyProgram:
+    """`name` is that of its directory too."""
 
-    def __init__(
-        self, directory: Path, main_class: str, settings: Mapping[str, str], version: str, first: Sequence[Path] = ()
-    ) -> None:
+    def __init__(self, directory: Path, command: Sequence[str]) -> None:
         self.name = directory.name
         self.directory = directory
         self._log_file = directory / "log"
-        self._scratch = directory / "tmp"
-        self._scratch.mkdir(parents=True)
-        properties = directory / "properties"
-        properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-        options = [f"-Djava.io.tmpdir={self._scratch}", *LOGGING]
-        self._command = java_command(
-            main_class, [str(properties)], version=version, options=options, first=[logger_jar(), *first]
-        )
+        self._command = command
+        directory.mkdir(parents=True, exist_ok=True)
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
@@ -80,6 +72,22 @@ class Program:
             raise AssertionError(f"{self.name} did not stop\n{self.log_text()[-4000:]}") from None
 
 
-def kill_all(programs: Sequence[Program]) -> None:
+class Program(AnyProgram):
+    """A program of Java. `first` comes first on its class path."""
+
+    def __init__(
+        self, directory: Path, main_class: str, settings: Mapping[str, str], version: str, first: Sequence[Path] = ()
+    ) -> None:
+        scratch, properties = directory / "tmp", directory / "properties"
+        scratch.mkdir(parents=True)
+        properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        options = [f"-Djava.io.tmpdir={scratch}", *LOGGING]
+        command = java_command(
+            main_class, [str(properties)], version=version, options=options, first=[logger_jar(), *first]
+        )
+        super().__init__(directory, command)
+
+
+def kill_all(programs: Sequence[AnyProgram]) -> None:
     for each in programs:
         each.kill()

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 import pytest
 
 from tests.ecosystem.checks import check_counts, check_numbers, check_pairs
+from tests.ecosystem.queue_worker import ACCEPT, RELEASE
+from tests.ecosystem.queues import Delivery, check_queue
 from tests.support.librdkafka import Read
 
 
@@ -41,3 +43,24 @@ def test_pairs_that_are_wrong(found: Sequence[str]) -> None:
 def test_numbers_that_are_wrong(found: Sequence[str]) -> None:
     with pytest.raises(AssertionError):
         check_numbers(values(*found), {"x": range(2)})
+
+
+def delivered(job: int, verdict: int, got_s: float) -> Delivery:
+    return Delivery(True, job, verdict, got_s, got_s, got_s + 1)
+
+
+@pytest.mark.parametrize(
+    ("deliveries", "set_aside", "problem"),
+    [
+        ([delivered(0, RELEASE, 0)], set(), "lost"),
+        ([delivered(0, RELEASE, 0)], {0}, "other jobs are set aside"),
+        ([delivered(0, RELEASE, 0), delivered(0, ACCEPT, 0.5)], set(), "at once"),
+        ([delivered(0, ACCEPT, 0), delivered(0, ACCEPT, 2)], set(), "after its end"),
+    ],
+)
+def test_a_queue_that_breaks_a_promise_is_noticed(
+    deliveries: list[Delivery], set_aside: set[int], problem: str
+) -> None:
+    check_queue(1, [delivered(0, RELEASE, 0), delivered(0, ACCEPT, 2)], set())
+    with pytest.raises(AssertionError, match=problem):
+        check_queue(1, deliveries, set_aside)

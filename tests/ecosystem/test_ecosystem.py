@@ -1,4 +1,4 @@
-"""Kafka Streams and Kafka Connect lose a process and a node: once what `make ecosystem` does many times."""
+"""Kafka Streams, Kafka Connect and a queue lose a process and a node: once what `make ecosystem` does many times."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.ecosystem import connect, streams
+from tests.ecosystem import connect, queues, streams
 from tests.ecosystem.brokers import broker_settings
 from tests.support.cluster import Cluster, running_cluster
 
@@ -22,6 +22,12 @@ def seed() -> int:
 def test_streams(tmp_path: Path, seed: int) -> None:
     with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
         streams.run(tmp_path, cluster.nodes, "4.3.1", kills=KILLS, seed=seed, say=print)
+
+
+@pytest.mark.long
+def test_a_queue(tmp_path: Path, seed: int) -> None:
+    with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
+        queues.run(tmp_path, cluster.nodes, kills=4 * KILLS, seed=seed, say=print)
 
 
 def test_connect(tmp_path: Path, seed: int) -> None:

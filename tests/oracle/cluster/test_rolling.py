@@ -1,33 +1,45 @@
 """A running cluster of Apache Kafka is rolled to Barnabas and back: node by node, on the same directories, with the
-same property files, under load."""
+same property files, under load. It has Kafka's default features. A queue and a Streams application with the streams
+protocol work all the while, so leaders of one program write their share state to coordinators of the other."""
 
 from __future__ import annotations
 
+import random
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from protocol.features import FEATURES
+from tests.ecosystem import queues, streams
+from tests.ecosystem.brokers import broker_settings
+from tests.ecosystem.checks import check_counts, check_pairs
+from tests.ecosystem.faults import DEADLINE_S, Faults
+from tests.ecosystem.reader import Reader
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_cluster import KafkaCluster, running_kafka_cluster
-from tests.support.kafka_tools import run_java
-from tests.support.librdkafka import cluster_of
+from tests.support.kafka_peer import VERSION
+from tests.support.librdkafka import cluster_of, read_all
+from tests.support.long_runs import say
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
 TOPIC, PARTITIONS = "orders", 3
 PROPERTIES = {
-    "default.replication.factor": "3",
-    "min.insync.replicas": "2",
-    "offsets.topic.replication.factor": "3",
+    **broker_settings(),
+    "offsets.topic.num.partitions": "3",
     "metrics.port": "-1",
+    # Virtual machines of Java that start on a busy computer miss the usual deadlines.
+    "controller.quorum.fetch.timeout.ms": "6000",
+    "controller.quorum.election.timeout.ms": "3000",
+    "log.cleaner.dedupe.buffer.size": "8388608",
 }
+STREAMS = {"group.protocol": "streams", "producer.transaction.timeout.ms": "120000", "commit.interval.ms": "1000"}
 
 
 def start_barnabas(node: ApacheKafka) -> None:
@@ -52,20 +64,47 @@ def is_whole(admin: AdminClient) -> bool:
 
 @pytest.mark.long
 def test_a_running_cluster_is_rolled_to_barnabas_and_back(tmp_path: Path) -> None:
-    cluster = KafkaCluster(tmp_path, PROPERTIES)
+    cluster = KafkaCluster(tmp_path, PROPERTIES, heap="384m")
     with running_kafka_cluster(cluster):
-        levels = [f"--feature={name}=0" for name, feature in FEATURES.items() if feature.served == 0]
-        bootstrap = ["--bootstrap-server", cluster.bootstrap]
-        run_java("org.apache.kafka.tools.FeatureCommand", [*bootstrap, "downgrade", *levels])
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 2})
         admin.create_topics([NewTopic(TOPIC, PARTITIONS)])[TOPIC].result(60)
         load = RecordedLoad(cluster.bootstrap, TOPIC, PARTITIONS, burst=20, pause_s=0.05, acks="all").start()
         programs: list[Callable[[ApacheKafka], object]] = [start_barnabas, ApacheKafka.start]
-        for program in programs:
-            for node in cluster.nodes:
-                node.stop()
-                program(node)
-                wait_until(lambda: is_whole(admin), "all replicas are in sync again")
+        with groups_at_work(tmp_path, cluster) as until_they_go_on:
+            for program in programs:
+                for node in cluster.nodes:
+                    node.stop()
+                    program(node)
+                    wait_until(lambda: is_whole(admin), "all replicas are in sync again", DEADLINE_S)
+                    until_they_go_on()
         load.finish()
         assert load.failures == [] and load.acknowledged
         assert_nothing_lost_or_duplicated(load, read_values(cluster.bootstrap, TOPIC, PARTITIONS))
+
+
+@contextmanager
+def groups_at_work(directory: Path, cluster: KafkaCluster) -> Iterator[Callable[[], None]]:
+    """Runs a queue and a Streams application, and checks their results in the end. Yields a wait for more of both."""
+    bootstrap, draw, nodes = cluster.bootstrap, random.Random(1), {node.node_id: node for node in cluster.nodes}
+    streams.create_topics(bootstrap)
+    with (
+        streams.application(directory, bootstrap, VERSION, STREAMS) as programs,
+        queues.working_queue(directory, bootstrap) as queue,
+        closing(Reader(bootstrap, streams.OUTPUTS)) as reader,
+    ):
+        source = streams.Input(bootstrap, draw, lines_a_second=5).start()
+        of_streams = Faults(nodes, programs, streams.APPLICATION, reader.count, draw)
+        of_queue = Faults(nodes, queue.workers, queues.GROUP, queue.count, draw)
+
+        def until_they_go_on() -> None:
+            of_streams.until_more()
+            of_queue.until_more(300)
+
+        until_they_go_on()
+        yield until_they_go_on
+        source.finish()
+        say(queue.finish())
+        of_streams.until_results(source.results)
+    check_counts(read_all(bootstrap, "counts", streams.OUTPUTS["counts"], "read_committed"), source.words)
+    check_pairs(read_all(bootstrap, "pairs", streams.OUTPUTS["pairs"], "read_committed"), source.pairs)
+    say(f"{source.results} results of Kafka Streams, each once")
