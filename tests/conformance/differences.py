@@ -343,6 +343,37 @@ DIFFERENCES: tuple[Difference, ...] = (
         kafka=is_(69),
         here=is_(25),
     ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "a_lost_answer",
+        "_tasks$",
+        "A member that has missed an answer gets its tasks again.",
+        "Apache Kafka sends them once, and the member does not run them until the next rebalance.",
+        kafka=is_(None),
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "a_static_member_joins_twice",
+        "",
+        "A static member may repeat its join under the same member id.",
+        "Apache Kafka answers UNRELEASED_INSTANCE_ID, and the application ends.",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "an_endpoint_without_source_topics",
+        "",
+        "A member with `application.server` hears that source topics are missing, as any other member does.",
+        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "nonsense_in_a_topology|shapes",
+        "error_code$",
+        "A topology with a repeated id, a wrong index or a negative epoch is refused as invalid.",
+        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        kafka=is_(-1),
+        here=is_(130, 131),
+    ),
 )
 
 
@@ -356,11 +387,6 @@ class Unserved:
 
 
 UNSERVED: tuple[Unserved, ...] = (
-    Unserved(
-        ("StreamsGroupHeartbeat", "StreamsGroupDescribe", "StreamsGroupTopologyDescriptionUpdate"),
-        ("broker",),
-        "Streams groups are not served yet.",
-    ),
     Unserved(
         ("DescribeDelegationToken", "DescribeUserScramCredentials"),
         ("controller",),

@@ -70,6 +70,11 @@ ANSWERS: dict[str, str] = {
     "UNRELEASED_INSTANCE_ID UNSUPPORTED_ASSIGNOR GROUP_MAX_SIZE_REACHED INVALID_REGULAR_EXPRESSION "
     "TOPIC_AUTHORIZATION_FAILED",
     "ConsumerGroupDescribe": f"{_GROUP} GROUP_ID_NOT_FOUND TOPIC_AUTHORIZATION_FAILED UNSUPPORTED_VERSION",
+    "StreamsGroupHeartbeat": f"{_COORDINATOR} GROUP_AUTHORIZATION_FAILED GROUP_ID_NOT_FOUND INVALID_REQUEST "
+    "UNSUPPORTED_VERSION UNKNOWN_MEMBER_ID FENCED_INSTANCE_ID FENCED_MEMBER_EPOCH UNRELEASED_INSTANCE_ID "
+    "GROUP_MAX_SIZE_REACHED STREAMS_INVALID_TOPOLOGY TOPIC_AUTHORIZATION_FAILED UNKNOWN_SERVER_ERROR",
+    "StreamsGroupDescribe": f"{_GROUP} GROUP_ID_NOT_FOUND TOPIC_AUTHORIZATION_FAILED UNSUPPORTED_VERSION",
+    "StreamsGroupTopologyDescriptionUpdate": "GROUP_AUTHORIZATION_FAILED UNSUPPORTED_VERSION",
     "SaslHandshake": "ILLEGAL_SASL_STATE UNSUPPORTED_SASL_MECHANISM",
     "ShareGroupHeartbeat": f"{_COORDINATOR} GROUP_AUTHORIZATION_FAILED GROUP_ID_NOT_FOUND INVALID_REQUEST "
     "UNSUPPORTED_VERSION UNKNOWN_MEMBER_ID FENCED_MEMBER_EPOCH GROUP_MAX_SIZE_REACHED TOPIC_AUTHORIZATION_FAILED",
@@ -187,12 +192,13 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
         "One node coordinates everything, and loads it within milliseconds of its start; tests/unit has them.",
         "OffsetCommit OffsetFetch JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups DeleteGroups "
         "OffsetDelete InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn TxnOffsetCommit "
-        "DescribeTransactions ListTransactions ConsumerGroupHeartbeat ConsumerGroupDescribe",
+        "DescribeTransactions ListTransactions ConsumerGroupHeartbeat ConsumerGroupDescribe "
+        "StreamsGroupHeartbeat StreamsGroupDescribe",
     ),
     Unprovoked(
         "UNSUPPORTED_VERSION",
         "Is said where the protocol is switched off; Apache Kafka's own tests ask there (tests/kafka_suite).",
-        "ConsumerGroupHeartbeat ConsumerGroupDescribe",
+        "ConsumerGroupHeartbeat ConsumerGroupDescribe StreamsGroupHeartbeat StreamsGroupDescribe",
     ),
     Unprovoked(
         "NOT_LEADER_OR_FOLLOWER COORDINATOR_NOT_AVAILABLE UNSUPPORTED_VERSION SHARE_SESSION_LIMIT_REACHED "
@@ -375,6 +381,7 @@ WITHOUT_SUCCESS: dict[str, str] = {
     "RenewDelegationToken": "There are no delegation tokens: it is refused.",
     "ExpireDelegationToken": "There are no delegation tokens: it is refused.",
     "DescribeDelegationToken": "There are no delegation tokens: it is refused.",
+    "StreamsGroupTopologyDescriptionUpdate": "Without a plug-in it is refused.",
     "AddRaftVoter": "A voter is added once it has caught up; tests/cluster/test_quorum.py has it.",
     "UpdateRaftVoter": "The only voter leads, and Apache Kafka's controller ends when a leader tells itself; "
     "tests/oracle/cluster has voters of both programs tell each other.",

@@ -73,6 +73,8 @@ SHUFFLED = frozenset(
         "Produce",
         "ShareAcknowledge",
         "ShareFetch",
+        "StreamsGroupDescribe",
+        "StreamsGroupHeartbeat",
         "WriteTxnMarkers",
     }
 )

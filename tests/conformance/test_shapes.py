@@ -219,6 +219,75 @@ def consumer_group_describe(s: Scene) -> Values:
     return {"group_ids": [group], "include_authorized_operations": True}
 
 
+@request("StreamsGroupHeartbeat")
+def streams_group_heartbeat(s: Scene) -> Values:
+    """A source topic is missing, so that no change of the request has a topic created under an unknown name."""
+    internal = {"replication_factor": 1, "topic_configs": [{"key": "retention.ms", "value": "-1"}]}
+    reader = {
+        "subtopology_id": "0",
+        "source_topics": [s.client.name("missing")],
+        "repartition_sink_topics": [s.client.name("again")],
+        "repartition_source_topics": [{"name": s.client.name("again"), "partitions": 0, **internal}],
+        "state_changelog_topics": [{"name": s.client.name("changelog"), "partitions": 0, **internal}],
+        "copartition_groups": [{"source_topics": [0], "repartition_source_topics": [0]}],
+    }
+    offsets = [{"subtopology_id": "0", "partition": 0, "offset": 5}]
+    return {
+        "group_id": s.client.name(s.new_name()),
+        "member_id": "me",
+        "instance_id": "mine",
+        "rack_id": "a-rack",
+        "rebalance_timeout_ms": 30000,
+        "topology": {"subtopologies": [reader]},
+        "active_tasks": [],
+        "standby_tasks": [],
+        "warmup_tasks": [],
+        "process_id": "a-process",
+        "client_tags": [{"key": "zone", "value": "a"}],
+        "task_offsets": offsets,
+        "task_end_offsets": offsets,
+    }
+
+
+def heartbeat_with_tasks(s: Scene) -> Values:
+    """A member that joins cannot report tasks."""
+    joining = streams_group_heartbeat(s)
+    joining["topology"] = {"subtopologies": [{"subtopology_id": "0", "source_topics": [s.topic("name")["name"]]}]}
+    epoch = s.client.quietly("StreamsGroupHeartbeat", **joining)["member_epoch"]
+    roles = "active_tasks", "standby_tasks", "warmup_tasks"
+    tasks = {role: [{"subtopology_id": "0", "partitions": [0]}] for role in roles}
+    return {
+        **joining,
+        **tasks,
+        "member_epoch": epoch,
+        "topology": None,
+        "user_endpoint": {"host": "a-host", "port": 80},
+    }
+
+
+@request("StreamsGroupDescribe")
+def streams_group_describe(s: Scene) -> Values:
+    joining = streams_group_heartbeat(s)
+    s.client.quietly("StreamsGroupHeartbeat", **joining)
+    # Apache Kafka forgets the offsets of a group's first request.
+    s.client.quietly("StreamsGroupHeartbeat", **{**joining, "member_epoch": 2, "topology": None})
+    return {
+        "group_ids": [joining["group_id"]],
+        "include_authorized_operations": True,
+        "include_topology_description": True,
+    }
+
+
+@request("StreamsGroupTopologyDescriptionUpdate")
+def streams_group_topology_description_update(s: Scene) -> Values:
+    node = {"name": "n", "source_topics": ["t"], "sink_topic": "u", "stores": ["s"], "successors": ["o"]}
+    description = {
+        "subtopologies": [{"subtopology_id": "0", "nodes": [node]}],
+        "global_stores": [{"source": node, "processor": node}],
+    }
+    return {"group_id": s.client.name(s.new_name()), "member_id": "me", "topology_description": description}
+
+
 @request("LeaveGroup")
 def leave_group(s: Scene) -> Values:
     member = s.new_member()
@@ -721,6 +790,9 @@ def shapes(api: str, *, at_controller: bool) -> Callable[[Client, int], None]:
         asks(client, v, api, "whole", REQUESTS[api](scene))
         for change in sorted(possible(api, v)):
             values = changed(REQUESTS[api](scene), change)
+            # A join would make the unknown group.
+            if api == "StreamsGroupHeartbeat" and (values is None or values["group_id"] == UNKNOWN_NAME):
+                values = changed(heartbeat_with_tasks(scene), change)
             assert values is not None, f"no place for {change}"
             if (api, change) not in (*UNANSWERED, *FATAL):
                 asks(client, v, api, change, values)
