@@ -30,6 +30,7 @@ from tests.support.long_runs import directory_of_run, parser_of_kills, say
 RUNS: Mapping[str, Callable[..., Faults]] = {
     "streams-3.6.2": partial(streams.run, version="3.6.2"),
     "streams-4.3.1": partial(streams.run, version="4.3.1"),
+    "streams-group-4.4.0": partial(streams.run, version="4.4.0", protocol="streams"),
     "connect-4.3.1": connect.run,
     "queues": queues.run,
     "connectors": connectors.run,

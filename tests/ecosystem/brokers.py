@@ -29,6 +29,8 @@ def broker_settings(nodes: int = 3) -> dict[str, str]:
         "transaction.state.log.min.isr": in_sync,
         "num.partitions": "3",
         "group.min.session.timeout.ms": "1000",
+        "group.streams.min.session.timeout.ms": "1000",
+        "group.streams.min.heartbeat.interval.ms": "500",
         "transaction.state.log.num.partitions": "3",
         "share.coordinator.state.topic.replication.factor": replicas,
         "share.coordinator.state.topic.min.isr": in_sync,

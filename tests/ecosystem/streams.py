@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from confluent_kafka import Message, Producer
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from confluent_kafka.cimpl import NewTopic
 
 from tests.ecosystem.checks import check_counts, check_pairs
@@ -34,18 +34,18 @@ KEYS = 5
 STEP_MS, JITTER_MS, WINDOW_MS = 10, 40, 100
 """Between two records of a side, how much each may be early or late, and how far those of a pair may be apart."""
 
-# As a user would who wants to see a dead process replaced within seconds.
 SETTINGS = {
     "application.id": APPLICATION,
     "processing.guarantee": "exactly_once_v2",
     "statestore.cache.max.bytes": "0",
-    "session.timeout.ms": "3000",
-    "heartbeat.interval.ms": "1000",
     "window.ms": str(WINDOW_MS),
 }
+# As a user would who wants to see a dead process replaced within seconds.
+TIMINGS = {"session.timeout.ms": "3000", "heartbeat.interval.ms": "1000"}
 PURGE_INTERVAL_MS = {
     "3.6.2": 86_400_000,  # never: it deletes what it has read and not yet committed (KAFKA-17635)
     "4.3.1": 2000,
+    "4.4.0": 2000,
 }
 """How often records are deleted that the application has written for itself and read."""
 
@@ -123,6 +123,17 @@ def create_topics(bootstrap: str) -> None:
         created.result(DEADLINE_S)
 
 
+def configure_group(bootstrap: str, settings: Mapping[str, str]) -> None:
+    """Gives a streams group the settings that an application of the classic protocol has itself."""
+    entries = [
+        ConfigEntry(f"streams.{name}", value, incremental_operation=AlterConfigOpType.SET)
+        for name, value in settings.items()
+    ]
+    client = AdminClient({"bootstrap.servers": bootstrap})
+    group = ConfigResource(ResourceType.GROUP, APPLICATION, incremental_configs=entries)
+    client.incremental_alter_configs([group])[group].result(DEADLINE_S)
+
+
 @contextmanager
 def application(directory: Path, bootstrap: str, version: str, settings: Mapping[str, str]) -> Iterator[list[Program]]:
     """Runs as soon as all its processes do."""
@@ -130,7 +141,8 @@ def application(directory: Path, bootstrap: str, version: str, settings: Mapping
     for number in range(PROCESSES):
         home = directory / f"process{number}"
         own = {"bootstrap.servers": bootstrap, "state.dir": str(home / "state")}
-        programs.append(Program(home, "WordsAndPairs", {**SETTINGS, **settings, **own}, version))
+        timings = {} if settings.get("group.protocol") == "streams" else TIMINGS
+        programs.append(Program(home, "WordsAndPairs", {**SETTINGS, **timings, **settings, **own}, version))
     try:
         for each in programs:
             each.start()
@@ -142,7 +154,14 @@ def application(directory: Path, bootstrap: str, version: str, settings: Mapping
 
 
 def run(
-    directory: Path, nodes: Mapping[int, Node], version: str, *, kills: int, seed: int, say: Callable[[str], None]
+    directory: Path,
+    nodes: Mapping[int, Node],
+    version: str,
+    *,
+    kills: int,
+    seed: int,
+    say: Callable[[str], None],
+    protocol: str = "classic",
 ) -> Faults:
     draw = random.Random(seed)
     bootstrap = ",".join(each.bootstrap for each in nodes.values())
@@ -152,7 +171,10 @@ def run(
         "num.standby.replicas": str(draw.choice((0, 1))),
         "repartition.purge.interval.ms": str(PURGE_INTERVAL_MS[version]),
     }
-    say(f"Streams {version}, seed {seed}: {settings}")
+    say(f"Streams {version}, {protocol} protocol, seed {seed}: {settings}")
+    if protocol == "streams":
+        configure_group(bootstrap, {**TIMINGS, "num.standby.replicas": settings.pop("num.standby.replicas")})
+        settings["group.protocol"] = protocol
     with (
         application(directory, bootstrap, version, settings) as programs,
         closing(Reader(bootstrap, OUTPUTS)) as reader,
