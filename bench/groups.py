@@ -1,10 +1,13 @@
 """A consumer group of a thousand members with the consumer protocol, on three nodes, beside Apache Kafka.
 
-    python -m bench.groups [--members N] [--rounds N] [--only barnabas] [--rows ROW]
+    python -m bench.groups [--members N] [--rounds N] [--only barnabas] [--rows ROW] [--protocol streams]
 
 In each round a tenth of the members restart in half a second, so ten rounds are a rolling restart of all. In the
 rounds of the second row, the coordinator's node is killed just before. The topic has two partitions for each member.
 Members commit every five seconds, and are judged as in the simulator: two owners or a lost offset end the run.
+
+With `--protocol streams` it is a streams group, with a stateful task for each partition and one standby copy. In the
+row "application starts", all members of a new group join in half a second, and the broker creates their changelog.
 
     stable   seconds until all members are in one epoch and read equal shares of all partitions
     pause    the longest time, in seconds, from the stop of a member until its successor could read
@@ -36,6 +39,7 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support import wire
 from tests.support.group_members import Group
 from tests.support.librdkafka import DEADLINE_S, admin, cluster_of
+from tests.support.streams_members import StreamsGroup
 from tests.support.waiting import wait_until
 
 TOPIC: Final = "orders"
@@ -45,6 +49,9 @@ WARM_UP_ROUNDS: Final = 10
 PROPERTIES: Final = {
     "group.consumer.min.heartbeat.interval.ms": "1000",
     "group.consumer.heartbeat.interval.ms": "1000",
+    "group.streams.min.heartbeat.interval.ms": "1000",
+    "group.streams.heartbeat.interval.ms": "1000",
+    "group.streams.num.standby.replicas": "1",
     "offsets.topic.num.partitions": "1",
     "auto.leader.rebalance.enable": "false",
     # Apache Kafka notices a death only by this timeout. Its default of nine seconds would make the run twice as long.
@@ -70,6 +77,23 @@ async def restart_members(cluster: Cluster, group: Group) -> Figures:
             await asyncio.sleep(began_s + RESTARTS_S * number / len(oldest) - time.monotonic())
             restarts.create_task(group.restart(member))
     await group.until_stable()
+    cpu_s = sum(map(cpu_clock_s, pids)) - cpu_s
+    return Figures(time.monotonic() - began_s, group.longest_pause_s, group.longest_wait_s, cpu_s)
+
+
+async def start_application(cluster: Cluster, running: Group) -> Figures:
+    """Starts a group like the running one beside it, and ends it again."""
+    group = type(running)(cluster.bootstrap, TOPIC, running.partitions, COMMIT_INTERVAL_S)
+    group.id = f"application-{running.rng.getrandbits(32)}"
+    pids = [node.pid for node in cluster.nodes.values()]
+    began_s, cpu_s = time.monotonic(), sum(map(cpu_clock_s, pids))
+    try:
+        for number in range(len(running.members)):
+            await asyncio.sleep(began_s + RESTARTS_S * number / len(running.members) - time.monotonic())
+            group.add()
+        await group.until_stable()
+    finally:
+        group.close()
     cpu_s = sum(map(cpu_clock_s, pids)) - cpu_s
     return Figures(time.monotonic() - began_s, group.longest_pause_s, group.longest_wait_s, cpu_s)
 
@@ -100,11 +124,19 @@ def coordinator_in_sync(cluster: Cluster) -> Node:
 ROWS: Final[dict[str, Callable[[Cluster, Group], Awaitable[Figures]]]] = {
     "members restart": restart_members,
     "coordinator killed": kill_coordinator,
+    "application starts": start_application,
+}
+GROUPS: Final = {"consumer": Group, "streams": StreamsGroup}
+USUAL_ROWS: Final = {
+    "consumer": ["members restart", "coordinator killed"],
+    "streams": ["members restart", "application starts"],
 }
 
 
-async def measure(cluster: Cluster, members: int, rounds: int, rows: Sequence[str]) -> dict[str, list[Figures]]:
-    group = Group(cluster.bootstrap, TOPIC, 2 * members, COMMIT_INTERVAL_S)
+async def measure(
+    cluster: Cluster, protocol: str, members: int, rounds: int, rows: Sequence[str]
+) -> dict[str, list[Figures]]:
+    group = GROUPS[protocol](cluster.bootstrap, TOPIC, 2 * members, COMMIT_INTERVAL_S)
     measured: dict[str, list[Figures]] = {row: [] for row in rows}
     try:
         for _ in range(members):
@@ -135,13 +167,13 @@ def create_topics(cluster: Cluster, partitions: int) -> None:
         created.result(DEADLINE_S)
 
 
-def measure_on(name: str, members: int, rounds: int, rows: Sequence[str]) -> dict[str, list[Figures]]:
+def measure_on(name: str, protocol: str, members: int, rounds: int, rows: Sequence[str]) -> dict[str, list[Figures]]:
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as directory:
         cluster = Cluster(name, Path(directory), properties=PROPERTIES)
         try:
             cluster.start()
             create_topics(cluster, 2 * members)
-            return asyncio.run(measure(cluster, members, rounds, rows))
+            return asyncio.run(measure(cluster, protocol, members, rounds, rows))
         finally:
             cluster.kill()
 
@@ -151,13 +183,15 @@ def main() -> None:
     parser.add_argument("--members", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--only", choices=COMMAND_LINES)
-    parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS))
+    parser.add_argument("--rows", nargs="+", choices=ROWS)
+    parser.add_argument("--protocol", choices=GROUPS, default="consumer")
     options = parser.parse_args()
+    options.rows = options.rows or USUAL_ROWS[options.protocol]
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     gc.disable()  # A collection would count as a wait of the members.
     names = [options.only] if options.only else list(COMMAND_LINES)
-    sides = [measure_on(name, options.members, options.rounds, options.rows) for name in names]
+    sides = [measure_on(name, options.protocol, options.members, options.rounds, options.rows) for name in names]
     sys.stdout.write(f"| row | figure | {' | '.join(names)} | ratio |\n")
     for row in options.rows:
         for figure in Figures._fields:

@@ -48,6 +48,7 @@ class Group:
 
     def __init__(self, bootstrap: str, topic: str, partitions: int, commit_interval_s: float, seed: int = 0) -> None:
         self.brokers = [(host, int(port)) for host, port in (each.split(":") for each in bootstrap.split(","))]
+        self.id = GROUP
         self.topic = topic
         self.partitions = partitions
         self.commit_interval_s = commit_interval_s
@@ -85,7 +86,9 @@ class Group:
         epoch = self.members[0].epoch
         if not all(member.epoch == epoch and member.is_settled for member in self.members):
             return False
-        shares = [len(member.positions) for member in self.members]
+        return self._is_shared_out([len(member.positions) for member in self.members])
+
+    def _is_shared_out(self, shares: list[int]) -> bool:
         return sum(shares) == self.partitions and max(shares) - min(shares) <= 1
 
     async def until_stable(self, deadline_s: float = 120.0) -> None:
@@ -98,7 +101,8 @@ class Group:
 class _Connection:
     """A member's way to its coordinator."""
 
-    def __init__(self, brokers: Sequence[Address], rng: random.Random) -> None:
+    def __init__(self, group_id: str, brokers: Sequence[Address], rng: random.Random) -> None:
+        self._group_id = group_id
         self._brokers = cycle(rng.sample(brokers, len(brokers)))
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
@@ -114,7 +118,7 @@ class _Connection:
     async def _find(self) -> None:
         asked = next(self._brokers)
         self._streams = await asyncio.open_connection(*asked)
-        found = await self._exchange(FindCoordinatorRequest(key=GROUP), 3, FindCoordinatorResponse)
+        found = await self._exchange(FindCoordinatorRequest(key=self._group_id), 3, FindCoordinatorResponse)
         if found.error_code:
             raise ConnectionError("there is no coordinator")
         if (found.host, found.port) != asked:
@@ -147,7 +151,7 @@ class Member:
         self._reported: list[int] | None = None
         """The partitions that the coordinator knows it to have. None makes the next heartbeat a full one."""
         self._topic_id = ZERO_UUID
-        self._connection = _Connection(group.brokers, group.rng)
+        self._connection = _Connection(group.id, group.brokers, group.rng)
         self._paused_s: float | None = paused_s
         self._asked_s: float | None = None
         self._commit_at_s = time.monotonic() + group.commit_interval_s
@@ -189,7 +193,7 @@ class Member:
     async def _turn(self) -> None:
         interval_s = await self._heartbeat()
         next_s = time.monotonic() + interval_s
-        if self._reported != self._assigned:
+        if not self.is_settled:
             return await self._reconcile()
         if time.monotonic() >= self._commit_at_s:
             await self._commit(self.positions)
@@ -207,27 +211,33 @@ class Member:
     async def _heartbeat(self) -> float:
         """Returns the time until the next one."""
         group, owned = self._group, sorted(self.positions)
-        request = Heartbeat(group_id=GROUP, member_id=self.id, member_epoch=self.epoch)
+        self._asked_s = self._asked_s or time.monotonic()
+        epoch, assigned, interval_ms = await self._ask(owned)
+        waited_s = time.monotonic() - self._asked_s
+        group.longest_wait_s = max(group.longest_wait_s, waited_s)
+        self._asked_s, self._reported = None, owned
+        if assigned is not None or epoch != self.epoch:
+            self.epoch, self._assigned = epoch, self._assigned if assigned is None else assigned
+            group.history.assigned(self.id, self.epoch, self._assigned, time.monotonic(), waited_s)
+        return interval_ms / 1000
+
+    async def _ask(self, owned: list[int]) -> tuple[int, list[int] | None, int]:
+        """Sends a heartbeat. Returns the epoch, the partitions if the answer has them, and the interval."""
+        request = Heartbeat(group_id=self._group.id, member_id=self.id, member_epoch=self.epoch)
         if self._reported != owned:
             listed = Heartbeat.TopicPartitions(topic_id=self._topic_id, partitions=owned)
             request.topic_partitions = [listed] if owned else []
         if self._reported is None:
             request.rebalance_timeout_ms = REBALANCE_TIMEOUT_MS
-            request.subscribed_topic_names = [group.topic]
-        self._asked_s = self._asked_s or time.monotonic()
+            request.subscribed_topic_names = [self._group.topic]
         answer = await self._connection.ask(request, 1, ConsumerGroupHeartbeatResponse)
         self._check(answer.error_code)
-        waited_s = time.monotonic() - self._asked_s
-        group.longest_wait_s = max(group.longest_wait_s, waited_s)
-        self._asked_s, self._reported = None, owned
+        assigned: list[int] | None = None
         if answer.assignment is not None:
-            self._assigned = []
+            assigned = []
             for topic in answer.assignment.topic_partitions:
-                self._topic_id, self._assigned = topic.topic_id, sorted(topic.partitions)
-        if answer.assignment is not None or answer.member_epoch != self.epoch:
-            self.epoch = answer.member_epoch
-            group.history.assigned(self.id, self.epoch, self._assigned, time.monotonic(), waited_s)
-        return answer.heartbeat_interval_ms / 1000
+                self._topic_id, assigned = topic.topic_id, sorted(topic.partitions)
+        return answer.member_epoch, assigned, answer.heartbeat_interval_ms
 
     async def _reconcile(self) -> None:
         revoked = [partition for partition in self.positions if partition not in self._assigned]
@@ -246,7 +256,7 @@ class Member:
         known = {partition: history.known(partition) for partition in partitions}
         topic = OffsetFetchRequest.OffsetFetchRequestTopics(name=self._group.topic, partition_indexes=partitions)
         asked = OffsetFetchRequest.OffsetFetchRequestGroup(
-            group_id=GROUP, member_id=self.id, member_epoch=self.epoch, topics=[topic]
+            group_id=self._group.id, member_id=self.id, member_epoch=self.epoch, topics=[topic]
         )
         (answer,) = (await self._connection.ask(OffsetFetchRequest(groups=[asked]), 9, OffsetFetchResponse)).groups
         self._check(answer.error_code)
@@ -269,7 +279,7 @@ class Member:
         ]
         topic = OffsetCommitRequest.OffsetCommitRequestTopic(name=self._group.topic, partitions=offsets)
         request = OffsetCommitRequest(
-            group_id=GROUP, generation_id_or_member_epoch=self.epoch, member_id=self.id, topics=[topic]
+            group_id=self._group.id, generation_id_or_member_epoch=self.epoch, member_id=self.id, topics=[topic]
         )
         sent_s = time.monotonic()
         for each in (await self._connection.ask(request, 9, OffsetCommitResponse)).topics[0].partitions:
@@ -279,7 +289,10 @@ class Member:
     async def _leave(self) -> None:
         await self._commit(self.positions)
         self.positions = {}
-        request = Heartbeat(group_id=GROUP, member_id=self.id, member_epoch=-1)
+        await self._say_goodbye()
+
+    async def _say_goodbye(self) -> None:
+        request = Heartbeat(group_id=self._group.id, member_id=self.id, member_epoch=-1)
         self._check((await self._connection.ask(request, 1, ConsumerGroupHeartbeatResponse)).error_code)
 
     def _check(self, code: int) -> None:
