@@ -12,6 +12,7 @@ from pathlib import Path
 
 VERSION = "4.3.1"
 SHIM = Path(__file__).with_name("shim")
+STREAMS_SHIM = SHIM.with_name("streams_shim")
 
 _TESTS = "test"
 _ARTIFACTS = (
@@ -102,6 +103,14 @@ def compiled_shim(into: Path) -> Path:
     path = ":".join([str(into), *map(str, sorted(libs.glob("*.jar")))])
     _run(["java", "-cp", f"{libs}/*", "scala.tools.nsc.Main", "-nowarn", "-cp", path, "-d", str(into), *scala], into)
     done.touch()
+    return into
+
+
+def compiled_streams_shim(into: Path, shim: Path) -> Path:
+    """The classes that only the tests of Kafka Streams get. They build on the compiled `shim`."""
+    shutil.copytree(STREAMS_SHIM, into, dirs_exist_ok=True)
+    sources = [str(path) for path in sorted(into.rglob("*.java"))]
+    _run(["javac", "-nowarn", "-cp", f"{shim}:{suite_libs()}/*", "-d", str(into), *sources], into)
     return into
 
 

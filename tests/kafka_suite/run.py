@@ -1,8 +1,9 @@
 """Runs Apache Kafka's own tests against Barnabas or against Apache Kafka, one class and one JVM at a time.
 
-    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [clients|server|tools|core|CLASS...]
+    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [SELECTION|CLASS...]
 
-Without names it runs all selections. `--write` puts the outcomes into outcomes.tsv and writes outcomes.md.
+The selections are clients, server, tools, core and streams.
+Without names it runs all of them. `--write` puts the outcomes into outcomes.tsv and writes outcomes.md.
 `--all` runs also the tests that reasons.tsv says would only wait. The exit code is 1 if a test that passes on Apache
 Kafka does not pass here and has no reason. Needs a JDK and, for the first run, Maven; data and logs lie in a temporary
 directory, which is kept with `--work`.
@@ -20,11 +21,12 @@ import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
+from functools import cached_property
 from pathlib import Path
 from xml.etree import ElementTree
 
 from tests.kafka_suite import jars, table
-from tests.kafka_suite.selections import SELECTIONS, selected
+from tests.kafka_suite.selections import SELECTIONS, STREAMS_PACKAGE, selected
 from tests.support.node import ROOT
 
 CLASS_DEADLINE_S = 1800
@@ -33,6 +35,7 @@ LOGGING = Path(__file__).with_name("log4j2.properties")
 JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={LOGGING}"]
 COMBINED = "Type=Raft-Combined"
 TRANSACTION_VERSIONS = {"true": "TV2", "false": "TV1"}
+LEFT_OUT = "a case of the classic protocol"
 MISSING = r"TestAbortedException: a node in a process of its own: no (.*)"
 
 
@@ -60,13 +63,22 @@ class Suite:
         path.chmod(0o755)
         return path
 
+    @cached_property
+    def _of_streams(self) -> list[str]:
+        """The options for a test of Kafka Streams. On Apache Kafka the jars come first, and keep their own cluster."""
+        own = jars.compiled_streams_shim(self.work / "streams-shim", jars.compiled_shim(self.work / "shim"))
+        path = f"{own}:{self.class_path}" if self.broker == table.BARNABAS else f"{self.class_path}:{own}"
+        detection = "-Djunit.jupiter.extensions.autodetection"
+        return [f"{detection}.enabled=true", f"{detection}.include=*.OnlyStreamsProtocol", "-cp", path]
+
     def run(self, name: str) -> dict[table.Test, tuple[str, str]] | None:
         """Test to outcome and message, None for a class that did not come to its end or is none."""
         class_name, _, prefix = name.partition("#")
         reports = self.work / "reports" / name
         command = ["java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
         command += [f"-Djunit.jupiter.execution.timeout.default={TEST_DEADLINE_S}s"]
-        command += ["-Djunit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD", "-cp", self.class_path]
+        command += ["-Djunit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD"]
+        command += self._of_streams if class_name.startswith(STREAMS_PACKAGE) else ["-cp", self.class_path]
         command += ["org.junit.platform.console.ConsoleLauncher", "execute", f"--select-class={class_name}"]
         command += [f"--reports-dir={reports}", "--details=testfeed", "--disable-banner", "--disable-ansi-colors"]
         command += [f"--include-methodname=.*#{re.escape(prefix)}.*", *self._left_out()]
@@ -91,6 +103,8 @@ class Suite:
 def read_report(path: Path) -> dict[table.Test, tuple[str, str]]:
     by_method: dict[table.Test, list[ElementTree.Element]] = defaultdict(list)
     for case in ElementTree.parse(path).getroot().iter("testcase"):
+        if LEFT_OUT in case.findtext("skipped", ""):
+            continue
         by_method[str(case.get("classname")), re.sub(r"\(.*", "", str(case.get("name")))].append(case)
     found = {}
     for (class_name, method), cases in by_method.items():

@@ -5,6 +5,7 @@ share groups in full."""
 from __future__ import annotations
 
 _CLIENTS = "org.apache.kafka.clients"
+STREAMS_PACKAGE = "org.apache.kafka.streams.integration"
 _TOOLS = "org.apache.kafka.tools"
 
 
@@ -67,7 +68,18 @@ CORE = _classes(
     server.DescribeUserScramCredentialsRequestTest network.DynamicConnectionQuotaTest
     """,
 )
-SELECTIONS = {"clients": CLIENTS, "server": SERVER, "tools": TOOLS, "core": CORE}
+STREAMS = _classes(
+    STREAMS_PACKAGE,
+    """
+    RebalanceProtocolMigrationIntegrationTest InternalTopicIntegrationTest IQv2EndpointToPartitionsIntegrationTest
+    StandbyTaskCreationIntegrationTest HandlingSourceTopicDeletionIntegrationTest
+    JoinWithIncompleteMetadataIntegrationTest StreamsUncaughtExceptionHandlerIntegrationTest
+    KStreamRepartitionIntegrationTest RestoreIntegrationTest EosIntegrationTest SmokeTestDriverIntegrationTest
+    IQv2IntegrationTest IQv2VersionedStoreIntegrationTest MetricsIntegrationTest RocksDBMetricsIntegrationTest
+    """,
+)
+"""Of these only the cases with group.protocol=streams are run."""
+SELECTIONS = {"clients": CLIENTS, "server": SERVER, "tools": TOOLS, "core": CORE, "streams": STREAMS}
 
 
 def selected(names: list[str]) -> list[str]:

@@ -44,7 +44,7 @@ public final class ExternalCluster {
         }
 
         /** Of the listener that is not the controller's, if there is one. */
-        int port() {
+        public int port() {
             return ports().entrySet().stream()
                 .min(Map.Entry.comparingByKey((a, b) -> Boolean.compare(a.equals("CONTROLLER"), b.equals("CONTROLLER"))))
                 .orElseThrow().getValue();
