@@ -7,9 +7,10 @@ Counterpart: Group.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum
-from typing import Any, Final, NamedTuple, Protocol
+from functools import cached_property
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar, cast
 
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import TopicPartition
@@ -18,6 +19,7 @@ from protocol.schema import Message
 
 MEMBER_EPOCH_VERSION: Final = 9
 """The first version of OffsetCommit that members of the newer protocols may use."""
+STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 
 
 class GroupKind(Enum):
@@ -121,6 +123,39 @@ class GroupsOfKind(Protocol):
         ...
 
     def hard_state(self) -> object: ...
+
+
+K = TypeVar("K", bound=GroupsOfKind)
+G = TypeVar("G", bound=Group)
+
+
+class OnDemand(Generic[K, G]):
+    """Stands for a kind of group that few clusters have. Its code is loaded with its first record or request."""
+
+    def __init__(self, record_types: frozenset[int], make: Callable[[], K]) -> None:
+        self.record_types = self.decoded_record_types = record_types
+        self.groups: Mapping[str, G] = {}
+        self._make = make
+
+    @cached_property
+    def kind(self) -> K:
+        kind = self._make()
+        self.groups = cast("Mapping[str, G]", kind.groups)
+        return kind
+
+    def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None:
+        self.kind.replay(key, value, timestamp_ms)
+
+    def forget(self, group_id: str) -> None:
+        if group_id in self.groups:
+            self.kind.forget(group_id)
+
+    def finish_loading(self, now_ms: int) -> Iterator[None]:
+        if self.groups:
+            yield from self.kind.finish_loading(now_ms)
+
+    def hard_state(self) -> object:
+        return self.kind.hard_state() if self.groups else {}
 
 
 class Groups:

@@ -18,7 +18,7 @@ from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.deleted_topics import DeletedTopics
 from broker.coordinator.groups.expiry import Expiry
-from broker.coordinator.groups.group import Group, GroupKind, Groups
+from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, GroupKind, Groups, OnDemand
 from broker.coordinator.groups.modern.topics import Topics
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
     from broker.coordinator.groups.share.share_group import ShareGroup
     from broker.coordinator.groups.streams.streams_group import StreamsGroup
+    from broker.coordinator.groups.streams.streams_groups import StreamsGroups
 
 logger = logging.getLogger(__name__)
 
@@ -69,7 +70,11 @@ class GroupShard:
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
-        from broker.coordinator.groups.streams.streams_groups import StreamsGroups
+
+        def streams_groups() -> StreamsGroups:
+            from broker.coordinator.groups.streams.streams_groups import StreamsGroups
+
+            return StreamsGroups(self.groups, topics, settings, timers, counters)
 
         self.topic_partition = topic_partition
         self.store = OffsetStore()
@@ -79,7 +84,7 @@ class GroupShard:
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
         self.consumer = ConsumerGroups(self.groups, self.classic.unsettled, topics, settings, timers, new_id, counters)
-        self.streams = StreamsGroups(self.groups, topics, settings, timers, counters)
+        self.streams: OnDemand[StreamsGroups, StreamsGroup] = OnDemand(STREAMS_RECORD_TYPES, streams_groups)
         self.share = ShareGroups(self.groups, topics, settings, timers, counters)
         self.groups.set_kinds(self.classic, self.consumer, self.streams, self.share)
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(

@@ -30,8 +30,6 @@ from protocol.coordinator.streams_group import (
 )
 from protocol.schema import Message
 
-RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
-
 _STATE_CODES: Final = {
     MemberState.STABLE: 1,
     MemberState.UNREVOKED_PARTITIONS: 2,

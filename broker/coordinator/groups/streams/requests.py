@@ -30,7 +30,7 @@ class StreamsRequests:
 
         def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
             try:
-                return shard.streams.heartbeats.heartbeat(client, request, now_ms)
+                return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
             except ApiError as error:
                 return Outcome(_refused(error), saw=(request.group_id,))
 
@@ -42,7 +42,7 @@ class StreamsRequests:
         return self._shards.perform_by_partition(
             group_ids,
             "streams-group-describe",
-            lambda shard, ids: shard.streams.describe(ids),
+            lambda shard, ids: shard.streams.kind.describe(ids),
             lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
         )
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from broker.coordinator.groups.counters import GroupCounters
-from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Groups
 from broker.coordinator.groups.modern.modern_group import NO_ASSIGNMENT_EPOCH
 from broker.coordinator.groups.modern.topics import Topics
 from broker.coordinator.groups.settings import GroupSettings
@@ -14,7 +14,7 @@ from broker.coordinator.groups.streams.description import DescribedGroup, descri
 from broker.coordinator.groups.streams.heartbeats import Heartbeats
 from broker.coordinator.groups.streams.members import StreamsMember
 from broker.coordinator.groups.streams.rebalances import Rebalances
-from broker.coordinator.groups.streams.records import RECORD_TYPES, with_assignment, with_metadata
+from broker.coordinator.groups.streams.records import with_assignment, with_metadata
 from broker.coordinator.groups.streams.sessions import Sessions
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.tasks import Tasks
@@ -32,7 +32,7 @@ from protocol.errors import ErrorCode
 
 
 class StreamsGroups:
-    record_types = decoded_record_types = RECORD_TYPES
+    record_types = decoded_record_types = STREAMS_RECORD_TYPES
 
     def __init__(
         self, all_groups: Groups, topics: Topics, settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
