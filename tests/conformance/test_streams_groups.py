@@ -265,6 +265,12 @@ def groups_of_other_kinds(b: Client, v: int) -> None:
     described(b, v, "g")
 
 
+@cases("StreamsGroupDescribe", ALL)
+def unknown_groups(b: Client, v: int) -> None:
+    described(b, v, "unknown", "unknown")
+    b.ask("StreamsGroupDescribe", v, group_ids=[""])
+
+
 @cases.parametrize()
 def test_streams_groups(case: Case, pair: Pair) -> None:
     pair.compare(case)

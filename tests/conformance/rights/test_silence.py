@@ -10,6 +10,7 @@ from protocol.acls import Operation, PatternType, Permission, ResourceType
 from tests.conformance.records import batch
 from tests.conformance.rights.guests import Pair, Party
 from tests.conformance.rights.visits import Right
+from tests.conformance.test_streams_groups import holding
 from tests.conformance.transactions import producer
 
 Steps = Callable[[Party], None]
@@ -256,6 +257,20 @@ def many_filters_for_all_acls(p: Party) -> None:
         guest.ask("DeleteAcls", 3, filters=filters)
 
 
+def internal_topics_of_streams(p: Party) -> None:
+    """The broker creates them only for a member that may."""
+    source, changelog = p.admin.create("source")[0], p.admin.name("changelog")
+    reading = Right(Operation.READ, GROUP), Right(Operation.DESCRIBE, TOPIC)
+    subtopology = {"subtopology_id": "0", "source_topics": [source], "state_changelog_topics": [{"name": changelog}]}
+    joining = {"group_id": p.admin.name("g"), "member_id": "m", "rebalance_timeout_ms": 30000, **holding()}
+    joining["topology"] = {"subtopologies": [subtopology]}
+    p.guest(*reading).ask("StreamsGroupHeartbeat", 1, **joining)
+    creator = p.guest(*reading, Right(Operation.CREATE, TOPIC, changelog))
+    creator.ask("Metadata", 12, topics=[{"name": changelog}], allow_auto_topic_creation=False)
+    creator.ask("StreamsGroupHeartbeat", 1, **joining)
+    p.admin.await_topic(changelog)
+
+
 CASES: tuple[tuple[str, Steps], ...] = (
     ("Metadata", topics_by_name),
     ("Metadata", all_topics),
@@ -270,6 +285,7 @@ CASES: tuple[tuple[str, Steps], ...] = (
     ("CreateAcls", acls),
     ("CreateAcls", acls_of_kinds_that_only_filters_have),
     ("DeleteAcls", many_filters_for_all_acls),
+    ("StreamsGroupHeartbeat", internal_topics_of_streams),
 )
 
 
