@@ -110,9 +110,27 @@ that brings an assignor as a Java class gets one in Python with the same rule.
 | class | tests | pass on Apache Kafka | of these here | out of reach | fall short |
 |---|---:|---:|---:|---:|---:|
 """
+ONLY_HERE = "Of the tests of Kafka Streams, only the cases with `group.protocol=streams` are run."
 
 
 def document(outcomes: Outcomes) -> str:
+    only_here = {test: each for test, each in outcomes.items() if each[KAFKA] == NOT_RUN}
+    compared = {test: each for test, each in outcomes.items() if test not in only_here}
+    return _compared(compared) + (f"\n{_only_here(only_here)}\n" if only_here else "")
+
+
+def _only_here(outcomes: Outcomes) -> str:
+    lines = ["## Run here, and not on Apache Kafka", "", ONLY_HERE, "", "| class | tests | pass | others |"]
+    lines.append("|---|---:|---:|---|")
+    for name in sorted({name for name, _ in outcomes}, key=_short):
+        tests = {test: each[BARNABAS] for test, each in sorted(outcomes.items()) if test[0] == name}
+        others = [(test, outcome, reason_of(test)) for test, outcome in tests.items() if outcome != PASS]
+        said = " ".join(f"{test[1]}: {outcome}. {why.text if why else ''}".strip() for test, outcome, why in others)
+        lines.append(f"| {_short(name)} | {len(tests)} | {len(tests) - len(others)} | {said} |")
+    return "\n".join(lines)
+
+
+def _compared(outcomes: Outcomes) -> str:
     by_class: dict[str, list[Mapping[str, str]]] = defaultdict(list)
     for (name, _), each in sorted(outcomes.items(), key=lambda item: (_short(item[0][0]), item[0][1])):
         by_class[name].append(each)
