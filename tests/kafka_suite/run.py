@@ -111,7 +111,8 @@ def read_report(path: Path) -> dict[table.Test, tuple[str, str]]:
         # The harness offers a test with the nodes apart and again with combined ones; which comes first is chance.
         apart = [case for case in cases if COMBINED not in case.findtext("system-out", "")] or cases
         for number, case in enumerate(sorted(apart, key=_number), 1):
-            which = _parameters(case) or (str(number) if len(apart) > 1 else "")
+            parameters = "" if class_name.startswith(STREAMS_PACKAGE) else _parameters(case)  # All have one protocol.
+            which = parameters or (str(number) if len(apart) > 1 else "")
             found[class_name, f"{method}[{which}]" if which else method] = _outcome(case)
     return found
 
