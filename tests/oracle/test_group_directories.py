@@ -21,13 +21,17 @@ TOPIC = "letters"
 SESSIONS = {
     "group.consumer.min.session.timeout.ms": "6000",
     "group.consumer.session.timeout.ms": "6000",
-    "group.streams.min.session.timeout.ms": "6000",
-    "group.streams.session.timeout.ms": "6000",
+    "group.streams.max.session.timeout.ms": "900000",
+    "group.streams.session.timeout.ms": "900000",
+    "group.streams.initial.rebalance.delay.ms": "0",
+    "group.streams.assignment.interval.ms": "0",
     "share.coordinator.state.topic.num.partitions": "3",
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
 }
 EMPTY, LEFT, UNUSED, STREAMS, SHARE, DELETED = "empty", "left", "unused", "streams", "share", "deleted"
+BUSY = "busy"
+"""A streams group that has members all the time."""
 UNKNOWN_MEMBER_ID = 25
 GROUPS_TOOL = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 
@@ -46,11 +50,11 @@ class Members:
             time.sleep(0.05)
         return found
 
-    def heartbeat(self, group: str, epoch: int) -> int:
-        """The member's epoch. 0 joins, -1 leaves; the member is named as the group is."""
-        values: dict[str, Any] = {"group_id": group, "member_id": group, "member_epoch": epoch}
+    def heartbeat(self, group: str, epoch: int, member: str = "") -> int:
+        """The member's epoch. 0 joins, -1 leaves; by default the member is named as the group is."""
+        values: dict[str, Any] = {"group_id": group, "member_id": member or group, "member_epoch": epoch}
         api = "ConsumerGroupHeartbeat"
-        if group == STREAMS:
+        if group in (STREAMS, BUSY):
             api = "StreamsGroupHeartbeat"
             if epoch == 0:
                 topology = {"epoch": 0, "subtopologies": [{"subtopology_id": "0", "source_topics": [TOPIC]}]}
@@ -63,6 +67,10 @@ class Members:
             else:
                 values |= {"topic_partitions": [], "rebalance_timeout_ms": 60_000}
         return int(self._settled(api, values)["member_epoch"])
+
+    def streams_group(self) -> Any:
+        found = self._settled("StreamsGroupDescribe", {"group_ids": [BUSY]}, lambda answer: answer["groups"][0])
+        return {**found, "members": sorted(found["members"], key=lambda member: member["member_id"])}
 
     def offset(self, group: str) -> int:
         topics = [{"name": TOPIC, "topic_id": self.client.await_topic(TOPIC), "partition_indexes": [0]}]
@@ -131,11 +139,18 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         for group in (EMPTY, SHARE, DELETED):
             members.heartbeat(group, -1)
         members.set_start_offset(2)
+        epochs[BUSY] = members.heartbeat(BUSY, 0)
+        busy = members.streams_group()
         kafka.stop()
 
         node.start()
         members = Members(node.port)
         assert members.heartbeat(STREAMS, -1) == -1, "it is still a member"
+        assert members.heartbeat(BUSY, epochs[BUSY]) == epochs[BUSY]
+        assert members.streams_group() == busy, "the move begins no rebalance"
+        epochs[BUSY] = members.heartbeat(BUSY, 0, "second")
+        busy = members.streams_group()
+        assert busy["group_state"] == "Reconciling"
         assert members.start_offset_and_lag() == (2, 8)
         assert members.heartbeat(SHARE, 0) > epochs[SHARE]
         members.heartbeat(SHARE, -1)
@@ -165,6 +180,8 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         assert [members.offset(group) for group in (EMPTY, LEFT, UNUSED, STREAMS)] == [5, 4, 6, 3]
         assert listed(kafka.bootstrap) == types
         assert members.start_offset_and_lag() == (7, 3)
+        assert members.heartbeat(BUSY, epochs[BUSY], "second") == epochs[BUSY]
+        assert members.streams_group() == busy, "the rebalance goes on where it was"
         for group in (EMPTY, UNUSED, STREAMS, SHARE, DELETED):
             assert members.heartbeat(group, 0) > 0
         assert listed(kafka.bootstrap) == {
