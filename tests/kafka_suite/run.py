@@ -2,11 +2,10 @@
 
     python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [SELECTION|CLASS...]
 
-The selections are clients, server, tools, core and streams.
-Without names it runs all of them. `--write` puts the outcomes into outcomes.tsv and writes outcomes.md.
-`--all` runs also the tests that reasons.tsv says would only wait. The exit code is 1 if a test that passes on Apache
-Kafka does not pass here and has no reason. Needs a JDK and, for the first run, Maven; data and logs lie in a temporary
-directory, which is kept with `--work`.
+The selections are clients, server, tools, core and streams; without names it runs all of them. `--write` puts the
+outcomes into outcomes.tsv and writes outcomes.md. `--all` runs also the tests that reasons.tsv says would only wait.
+The exit code is 1 if a test that passes on Apache Kafka does not pass here and has no reason. Needs a JDK and, for the
+first run, Maven; data and logs lie in a temporary directory, which is kept with `--work`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
 """Which of Kafka's test classes are run. Left out are those that need what no process outside the tests' JVM can give:
-a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness, streams and
-share groups in full."""
+a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness."""
 
 from __future__ import annotations
 
