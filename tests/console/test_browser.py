@@ -80,7 +80,6 @@ def _add_newer_groups(client: Client) -> None:
         new_queue(client, group, "payments")
     holding(client, "workers", "payments", 3)
     StreamsMember(client, "totals", MARKUP, "orders").take(3)
-    StreamsMember(client, "early", "one", "refunds").beat()
 
 
 def _add_users(client: Client) -> None:

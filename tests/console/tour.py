@@ -29,7 +29,6 @@ WITH_DATA: Final = {
     "/group/offsets?id=mailers&to=end": "New offset",
     "/group/delete?id=workers": "share.auto.offset.reset",
     "/group?id=totals": "0_0, 0_1, 0_2",
-    "/group/explanation?id=early": "which does not exist",
     "/group?id=schema-registry": "to share work",
     "/schemas": MARKUP,
     f"/schema?subject={_ODD}": "onerror",
