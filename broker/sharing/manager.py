@@ -177,6 +177,7 @@ class SharePartitionManager:
         group, wants_records = session.group, limits.max_records > 0 and limits.max_bytes > 0
         partitions: list[SharePartition] = []
         answers: Answers = {}
+        loaded_before = len(group.partitions)
         for partition_id, entry in session.partitions.items():
             if entry.topic is None:
                 topic = self.node.image().topics.by_id.get(partition_id[0])
@@ -193,6 +194,8 @@ class SharePartitionManager:
             else:
                 code = self.why_not_led(partition_id)
             answers[partition_id] = PartitionData(partition_index=partition_id[1], error_code=code)
+        if len(group.partitions) > loaded_before:
+            limits = limits._replace(is_one_partition=True)
         if len(partitions) > 1:
             # Each fetch begins with another partition, so a full one does not starve the others.
             turn = (session.epoch - 1) % len(partitions)

@@ -29,6 +29,8 @@ class FetchLimits(NamedTuple):
     max_bytes: int
     min_bytes: int
     max_wait_ms: int
+    is_one_partition: bool = False
+    """A fetch that loads partitions ends with the first one that has records, as in Kafka."""
 
 
 class ShareFetch(Deferred[None]):
@@ -120,8 +122,10 @@ class ShareFetch(Deferred[None]):
             partition.replica.stats.bytes_out += delivery.size
             self.size += delivery.size
             left, room = left - count, room - delivery.size
+            if left <= 0 or room <= 0 or self._limits.is_one_partition:
+                return
             # A range keeps its file open until the client has taken it.
-            if left <= 0 or room <= 0 or partition.replica.log.are_files_scarce:
+            if partition.replica.log.are_files_scarce:
                 return
 
     def _fail(self, partition: SharePartition, error: ApiError) -> None:

@@ -281,7 +281,7 @@ async def test_partitions_take_turns(node: MiniNode, client: WireClient) -> None
     for partition in (0, 1, 2) * 3:
         await produce(client, "u", batch(*TEN), partition=partition)
     async with member_of(node, "a", "u") as member:
-        answers = [await member.fetch(max_records=10) for _ in range(3)]
+        answers = [await member.fetch(max_records=count) for count in (500, 10, 30)]
     assert [each.partition_index for r in answers for each in r.responses[0].partitions if each.records] == [0, 1, 2]
 
 
