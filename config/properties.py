@@ -171,6 +171,7 @@ class _Settings:
             return False
         for key, (value, source) in found.items():
             self._set(key, value, source)
+        self.sources.setdefault("listeners", f"by {CONNECT}")  # Unlike a node without settings, it has no gateway.
         place = {} if "log.dir" in self.texts else {"log.dirs": DATA_DIRECTORY}
         for key, value in ({} if has_file else {**self._defaults, **place}).items():
             if key not in self.texts:

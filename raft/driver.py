@@ -50,6 +50,7 @@ from raft.events import (
     Now,
     PersistElection,
     QuorumConfig,
+    QuorumFault,
     RequestArrived,
     ResignRequested,
     ResponseArrived,
@@ -240,8 +241,8 @@ class RaftDriver:
             self._effects.clear()
             self._syncer.stop()
             if not isinstance(fault, NodeIdTaken):  # its text, for the operator, says everything
-                # An error of the host is no fault of the program, and needs no traceback.
-                if isinstance(fault, OSError):
+                # An error of the host or of the quorum is no fault of the program, and needs no traceback.
+                if isinstance(fault, OSError | QuorumFault):
                     log.critical("the metadata quorum's member fails: %s", fault)
                 else:
                     log.critical("the metadata quorum's member fails: %r", fault, exc_info=fault)

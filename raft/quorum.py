@@ -391,7 +391,11 @@ class Quorum:
 
     def truncate_to(self, offset: int) -> None:
         if offset < self.committed_offset:
-            raise QuorumFault(f"the leader's log parts from ours at {offset}, below the high watermark")
+            raise QuorumFault(
+                f"the leader's log parts from ours at {offset}, below the high watermark: the quorum has lost metadata "
+                "that this node has applied. Restart the node to take the leader's. If that ends here again, start it "
+                "with empty directories"
+            )
         self.outline.truncate_to(offset)
         self.membership.truncate_new(offset)
         self.synced_offset = min(self.synced_offset, offset)

@@ -53,7 +53,7 @@ from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
 from protocol.features import supported_features
 from protocol.ids import Uuid
-from raft.events import NodeIdTaken
+from raft.events import NodeIdTaken, QuorumFault
 from raft.quorum_state import QuorumStateError
 from raft.snapshots import SnapshotError
 from raft.voters import ReplicaKey
@@ -496,7 +496,9 @@ class Node:
         if self._fault is not None:
             return
         self._fault = fault
-        is_plain = isinstance(fault, MetadataRefused | NodeIdTaken | StartupError | StorageError | OSError)
+        is_plain = isinstance(
+            fault, MetadataRefused | NodeIdTaken | QuorumFault | StartupError | StorageError | OSError
+        )
         if self._is_started or not is_plain:  # otherwise whoever waits for the start tells why it failed
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
             _logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)
@@ -508,6 +510,7 @@ class Node:
 _REFUSALS = (
     MetadataRefused,
     NodeIdTaken,
+    QuorumFault,
     RegistrationFailed,
     DirectoryError,
     QuorumStateError,

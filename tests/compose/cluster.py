@@ -56,7 +56,7 @@ class Load:
 
     def __init__(self, bootstrap: str) -> None:
         settings = {"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True, "linger.ms": 2}
-        self._producer = Producer(settings)
+        self._producer = Producer({**settings, "log_level": 0})
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run)
         self.acknowledged: set[bytes] = set()

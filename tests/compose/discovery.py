@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from confluent_kafka.admin import AdminClient
@@ -27,6 +28,7 @@ def _broker(number: int, port: str) -> dict[str, Any]:
     return {
         "image": "wurstmeister/kafka",
         "ports": [f"127.0.0.1:${{{port}}}:9094"],
+        "healthcheck": {"disable": True},
         "environment": {
             "HOSTNAME_COMMAND": "hostname -i",
             "KAFKA_BROKER_ID": number,
@@ -55,7 +57,7 @@ def check(*, keep: bool) -> Check:
     def run() -> str:
         ports = free_variables()
         with project_of(FILE, ports, keep=keep) as project:
-            project.compose("up", "--detach", "--wait")
+            project.compose("up", "--detach")
             try:
                 return _Run(project, ",".join(f"127.0.0.1:{ports[each]}" for each in NODES.values())).all()
             finally:
@@ -71,6 +73,7 @@ class _Run:
         self._admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
 
     def all(self) -> str:
+        self._until_up()
         self._admin.create_topics([NewTopic(TOPIC, 6, 3)])[TOPIC].result()
         cluster_id = cluster_of(self._admin).cluster_id
         compose = self._project.compose
@@ -97,11 +100,15 @@ class _Run:
         return f"one cluster; {all_consumed(self._bootstrap, load)}"
 
     def _until_whole(self, load: Load, when: str) -> None:
-        self._project.compose("up", "--detach", "--wait", "--no-recreate", *NODES)
+        self._until_up()
         disks = {self._meta(name)["directory.id"] for name in NODES}
         wait_for(lambda: set(map(uuid_to_string, voters_at(self._bootstrap).values())) == disks, f"{when}: all vote")
         until_in_sync(self._admin, when)
         load.more()
+
+    def _until_up(self) -> None:
+        for address in self._bootstrap.split(","):
+            wait_for(partial(voters_at, address), f"{address} serves clients")
 
     def _meta(self, service: str) -> dict[str, str]:
         text = self._project.compose("exec", "--no-TTY", service, "cat", "/var/lib/barnabas/data/meta.properties")

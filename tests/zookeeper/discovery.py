@@ -13,11 +13,14 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from confluent_kafka.admin import AdminClient
 from kazoo.client import KazooClient
 
 from tests.support.apache_kafka import ApacheKafka
-from tests.support.librdkafka import admin, cluster_of
+from tests.support.certificates import Authority
+from tests.support.librdkafka import cluster_of, create_topic
 from tests.support.node import ROOT, BarnabasNode
+from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 from tests.support.zookeeper import ZooKeeperServer, running_zookeeper
 from tests.zookeeper.brokers import (
@@ -119,6 +122,34 @@ def test_some_voters_with_empty_disks_join_again(brokers: Brokers, lost: int, tm
         (tmp_path / "old-disk").rename(nodes[0].data)
         nodes[0].spawn()
         assert "has gone on without this disk" in nodes[0].refusal()
+
+
+def test_a_broker_that_is_ahead_of_the_last_voter_stops_and_follows_after_a_restart(brokers: Brokers) -> None:
+    nodes = brokers(1, 2, 3, 4)
+    start_together(nodes)
+    behind, *lost = until_voters(nodes)
+    (ahead,) = (node for node in nodes if node not in (behind, *lost))
+    write(ahead, 4)
+    assert behind.stop() == 0
+    create_topic(ahead.bootstrap, "forgotten")
+    wait_until(lambda: "forgotten" in tool("kafka-topics", "--bootstrap-server", ahead.bootstrap, "--list"))
+    for node in lost:
+        node.lose_disk()
+    start_together([behind, *lost])
+    ahead.refusal()
+    assert "the quorum has lost metadata that this node has applied" in ahead.log_text()
+    ahead.start()
+    assert tool("kafka-topics", "--bootstrap-server", ahead.bootstrap, "--list") == f"{TOPIC}\n"
+
+
+def test_controllers_speak_tls_if_brokers_do(brokers: Brokers) -> None:
+    authority, nodes = Authority(), brokers(1, 2)
+    for node in nodes:
+        node.properties |= {**authority.trust, **authority.identity(), "security.inter.broker.protocol": "SSL"}
+        node.properties["listeners"] += f",SSL://127.0.0.1:{free_ports(1)[0]}"
+    start_together(nodes)
+    assert nodes[1].advised()["listener.security.protocol.map"].endswith("CONTROLLER:SSL")
+    wait_until(lambda: any("ZooKeeper shows the cluster" in node.log_text() for node in nodes), "the bridge works")
 
 
 def test_a_new_cluster_begins_if_all_voters_come_back_empty(brokers: Brokers, connect: str) -> None:
@@ -276,13 +307,15 @@ def assert_kafka_opens(nodes: list[OldBroker], tmp_path: Path) -> None:
 
 @pytest.mark.timeout(3600)
 def test_two_first_nodes_make_one_cluster(brokers: Brokers, connect: str) -> None:
-    """Without a delay, the conditional write alone has to decide."""
+    """Nodes with ids have no delay, so the conditional write alone decides. The others need theirs: without it, they
+    replace a founder as soon as a busy machine lets its session end."""
 
     def race(nodes: list[OldBroker]) -> None:
         for node in nodes:
-            node.properties[DELAY] = "0"
+            if node.properties["broker.id"] != "-1":
+                node.properties[DELAY] = "0"
         start_together(nodes)
-        client = admin(nodes[0].bootstrap)
+        client = AdminClient({"bootstrap.servers": nodes[0].bootstrap, "log_level": 0})
         wait_until(lambda: len(cluster_of(client).brokers) == 2, "both are brokers of one cluster")
         assert len({node.identity.cluster_id for node in nodes}) == 1
         assert sum("begins cluster" in node.log_text() for node in nodes) == 1

@@ -249,13 +249,13 @@ def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
 def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict[str, str]:
     """Returns how controllers know who connects: as brokers did among themselves."""
     prefix = f"listener.name.{listener_name.lower()}."
-    if protocol == "SSL":
-        return {f"{prefix}ssl.client.auth": "required"}
-    if not protocol.startswith("SASL_"):
+    if protocol != "SSL" and not protocol.startswith("SASL_"):
         return {}
     name = broker.settings.get("inter.broker.listener.name") or broker.inter_broker_protocol
     own = f"listener.name.{name.strip().lower()}."
     copied = {prefix + key.removeprefix(own): text for key, text in broker.settings.items() if key.startswith(own)}
+    if protocol == "SSL":
+        return {**copied, f"{prefix}ssl.client.auth": "required"}
     return {**copied, "sasl.mechanism.controller.protocol": mechanism_of(broker)}
 
 

@@ -163,6 +163,7 @@ services:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
       KAFKA_JMX_OPTS: "-Dcom.sun.management.jmxremote -Djava.rmi.server.hostname=127.0.0.1 -Dcom.sun.management.jmxremote.rmi.port=1099"
       JMX_PORT: 1099
+    healthcheck: {test: "zookeeper-shell.sh zookeeper:2181 ls /brokers/ids | grep -F '[1001]'", interval: 5s, retries: 40}
 ---
 name: start-script
 x-reach: {host: "localhost:${PORT}", inside: "localhost:${PORT}"}

@@ -6,6 +6,7 @@ import pytest
 
 from client.addresses import Address
 from config.definition import ConfigError
+from config.gateway import offers
 from config.properties import Loaded, UsesZooKeeper, load_node_config
 from zookeeper.discovery.keeper import advice
 from zookeeper.discovery.roster import Roster
@@ -62,6 +63,7 @@ def test_listeners(environ: dict[str, str], listeners: str, advertised: str) -> 
     assert " ".join(map(str, config.advertised_listeners)) == advertised
     assert [each.address for each in config.advertised_controller_listeners] == ["10.0.0.2:14092"]
     assert (config.node_id, warnings) == (7, [])
+    assert not list(offers(loaded(PLACE._replace(others=()), **environ).config))
 
 
 @pytest.mark.parametrize(
@@ -102,6 +104,12 @@ def test_controllers_log_in_as_brokers_do_and_the_log_hides_how() -> None:
 def test_mistakes_are_named(environ: dict[str, str], reason: str) -> None:
     with pytest.raises(ConfigError, match=reason):
         loaded(**environ)
+
+
+def test_controllers_have_the_keys_of_the_listener_for_brokers() -> None:
+    environ = {"KAFKA_LISTENERS": "SSL://:1", "KAFKA_LISTENER_NAME_SSL_SSL_KEYSTORE_LOCATION": "/own.jks"}
+    found = loaded(**environ).config.listener_properties("CONTROLLER")
+    assert (found["ssl.keystore.location"], found["ssl.client.auth"]) == ("/own.jks", "required")
 
 
 def test_ids_are_given_above_the_reserved_ones() -> None:
