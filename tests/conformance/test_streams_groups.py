@@ -134,7 +134,7 @@ def an_internal_topic_that_cannot_be_created(b: Client, v: int) -> None:
 @cases(API, ALL)
 def topics_that_do_not_fit(b: Client, v: int) -> None:
     wide, narrow = topic_to_read(b, partitions=3)[0], topic_to_read(b, "u", partitions=2)[0]
-    joined = {"copartition_groups": [{"source_topics": [0], "repartition_source_topics": [0]}]}
+    joined: Values = {"copartition_groups": [{"source_topics": [0], "repartition_source_topics": [0]}]}
     for group, subtopology in {
         "missing": reading(*(b.name(f"missing{number}") for number in range(5))),
         "unequal": reading(wide, narrow, copartition_groups=[{"source_topics": [0, 1]}]),
