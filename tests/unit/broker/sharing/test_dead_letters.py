@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -98,7 +99,7 @@ async def test_a_new_leader_goes_on_with_them(node: MiniNode, client: WireClient
     assert len(letters(node)) == 1
 
 
-async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path) -> None:
     cluster = MiniCluster(tmp_path, PROPERTIES)
     await cluster.start(2, {})
     try:
@@ -108,11 +109,13 @@ async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path, caplog: 
             await cluster.create_topic(name, replicas=(1,))
         await cluster.create_topic("dlq.t", replicas=(2,), leader=-1, configs=ENABLED)
         await initialize(node)
+        sharing = node.services.sharing
+        sharing.endpoint_of = looked_up = Mock(wraps=sharing.endpoint_of)
         async with connected(node) as client, member_of(node, "a") as member:
             await produce(client, "t", batch(b"a"))
             await member.fetch()
             await member.acknowledge((0, 0, REJECT))
-            await until(lambda: "LEADER_NOT_AVAILABLE" in caplog.text)
+            await until(lambda: looked_up.called)
             await cluster.change("dlq.t", leader=2)
             await finished(node, 1)
         assert [each.value for each in letters(cluster.nodes[2])] == [b"a"]
