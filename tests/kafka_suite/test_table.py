@@ -42,8 +42,12 @@ def test_whatever_passes_on_kafka_and_not_here_has_a_reason() -> None:
     assert table.unexplained(table.read_outcomes()) == []
 
 
+def _needs_reason(by_broker: dict[str, str]) -> bool:
+    return table.falls_short(by_broker) or by_broker == {table.KAFKA: table.NOT_RUN, table.BARNABAS: table.FAIL}
+
+
 def test_no_reason_is_left_over() -> None:
-    used = {table.reason_of(test) for test, each in table.read_outcomes().items() if table.falls_short(each)}
+    used = {table.reason_of(test) for test, each in table.read_outcomes().items() if _needs_reason(each)}
     assert [reason.pattern for reason in table.reasons() if reason not in used] == []
 
 

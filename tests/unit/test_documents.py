@@ -48,9 +48,9 @@ def anchor(heading: str) -> str:
 def test_the_journeys_name_what_the_files_have() -> None:
     """A code span after that of a file is a class or function there."""
     text = (ROOT / "ARCHITECTURE.md").read_text()
-    journeys = text[text.index("## Six journeys") : text.index("## Rules that hold everywhere")]
+    journeys = text[text.index("## Journeys") : text.index("## Rules that hold everywhere")]
     steps = re.findall(r"`([\w/]+\.py)`: `([\w.]+)`", journeys)
-    assert journeys.count("\n### ") == 6
+    assert journeys.count("\n### ") == 7
     assert len(steps) >= 6 * 6
     for file, name in steps:
         outer, _, inner = name.partition(".")
