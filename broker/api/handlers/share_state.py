@@ -21,14 +21,19 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
     calls = calls_in(request)
     if not request.group_id or not calls or not all(topic.partitions for topic in request.topics):
         return response_of(context.api_key, ())
-    results: dict[SharePartitionKey, StateResult] = {}
+    results = {key: StateResult() for key, _ in calls}
+    open_count = len(calls)
     answer = Deferred[Message]()
 
     def take(key: SharePartitionKey, result: StateResult) -> None:
-        results[key] = result
-        if len(results) == len(calls):
-            answer.give(response_of(context.api_key, ((each, results[each]) for each in calls)))
+        """A key has one result, which stands for all its calls. So an error stays."""
+        nonlocal open_count
+        open_count -= 1
+        if not results[key].error:
+            results[key] = result
+        if not open_count:
+            answer.give(response_of(context.api_key, results.items()))
 
-    for key, call in calls.items():
+    for key, call in calls:
         context.node.share_coordinator.call(key, call, partial(take, key))
     return answer_of(answer)

@@ -61,15 +61,18 @@ def request_of(kind: type[Call], group_id: str, calls: Mapping[SharePartitionKey
     return made
 
 
-def calls_in(request: Any) -> dict[SharePartitionKey, Call]:
-    """Of two calls for one partition the last counts."""
+def calls_in(request: Any) -> list[tuple[SharePartitionKey, Call]]:
+    """A key may come several times: Apache Kafka puts all writes that wait for one coordinator into one request."""
     kind = _KINDS[request.SPEC.key]
-    return {
-        key: kind(
-            *(batches_of(each.state_batches) if name == "batches" else getattr(each, name) for name in kind._fields)
+
+    def call(partition: Any) -> Any:
+        fields = (
+            batches_of(partition.state_batches) if name == "batches" else getattr(partition, name)
+            for name in kind._fields
         )
-        for key, each in _partitions(request.group_id, request.topics)
-    }
+        return kind(*fields)
+
+    return [(key, call(each)) for key, each in _partitions(request.group_id, request.topics)]
 
 
 def response_of(api_key: int, results: Iterable[tuple[SharePartitionKey, StateResult]]) -> Message:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any, cast
+
 import pytest
 
 from broker.coordinator.share_state.messages import request_of, results_in
@@ -49,6 +51,17 @@ async def test_the_life_of_a_state(node: MiniNode, client: WireClient, version: 
     assert await ask(client, key, ReadSummary(), version) == summary
     assert await ask(client, key, Delete()) == StateResult()
     assert (await ask(client, key, Read(4))).error == ErrorCode.INVALID_REQUEST
+
+
+async def test_all_writes_of_one_partition_in_a_request_count(node: MiniNode, client: WireClient) -> None:
+    key, batches = key_of(node), [StateBatch(1, 2, 2, 1), StateBatch(5, 6, 2, 1)]
+    await node.services.share_persister.call(key, Initialize(3, 0))
+    for first_epoch, error in ((3, ErrorCode.NONE), (2, ErrorCode.FENCED_STATE_EPOCH)):
+        writes = Write(first_epoch, 0, 0, 2, batches[:1]), Write(3, 0, 0, 4, batches[1:])
+        request, other = (cast(Any, request_of(Write, key.group_id, {key: each})) for each in writes)
+        request.topics[0].partitions += other.topics[0].partitions
+        assert results_in(key.group_id, await client.ask(request, 1, response_class(85)))[key].error == error
+        assert (await ask(client, key, Read(0))).batches == batches
 
 
 async def test_the_first_call_makes_the_topic(node: MiniNode) -> None:

@@ -62,7 +62,7 @@ class Brokers:
         self.requests.append(request)
         if self.failure is not None:
             raise self.failure
-        futures = {key: self.bench.later(key, call) for key, call in calls_in(request).items()}
+        futures = {key: self.bench.later(key, call) for key, call in calls_in(request)}
         return response_of(request.SPEC.key, [(key, await future) for key, future in futures.items()])
 
     def close(self) -> None:
