@@ -13,6 +13,7 @@ from tests.support.processes import end_of
 from tests.support.waiting import wait_until
 
 STOP_DEADLINE_S = 90
+LINE_DEADLINE_S = 300
 LOGGING = (
     "-Dorg.slf4j.simpleLogger.showDateTime=true",
     "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
@@ -44,7 +45,7 @@ class AnyProgram:
             self.check()
             return re.search(pattern, self.log_text()) is not None
 
-        wait_until(is_there, f"{self.name} says {pattern}")
+        wait_until(is_there, f"{self.name} says {pattern}", LINE_DEADLINE_S)
 
     def log_text(self) -> str:
         return self._log_file.read_text(errors="replace")

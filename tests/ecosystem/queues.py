@@ -13,12 +13,12 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import pairwise
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from confluent_kafka import Message, Producer
+from confluent_kafka import Consumer, Message, Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
@@ -29,7 +29,7 @@ from tests.ecosystem.faults import DEADLINE_S, Faults, Node
 from tests.ecosystem.program import AnyProgram, kill_all
 from tests.ecosystem.queue_worker import ACCEPT, RELEASE, is_hopeless
 from tests.support import wire
-from tests.support.librdkafka import admin, read_all
+from tests.support.librdkafka import admin
 from tests.support.waiting import wait_until
 
 GROUP, TOPIC, DEAD_LETTERS = "workers", "jobs", "dlq.jobs"
@@ -100,10 +100,21 @@ class Queue:
             for worker in self.workers
             for kind, job, verdict, asked, got, sent in _LINE.findall(worker.log_text())
         ]
-        set_aside = {int(each.value) for each in read_all(self._bootstrap, DEAD_LETTERS, 1, "read_uncommitted")}
+        set_aside = self._set_aside()
         check_queue(self.jobs, deliveries, set_aside)
         count = sum(not each.is_confirmed for each in deliveries)
         return f"{self.jobs} jobs, {count} deliveries, {len(set_aside)} set aside, none lost"
+
+    def _set_aside(self) -> set[int]:
+        """Goes by the headers, because Apache Kafka copies no value once it has lost the partition."""
+        jobs = set()
+        with closing(Consumer({"bootstrap.servers": self._bootstrap, "group.id": "unused"})) as consumer:
+            _, end_offset = consumer.get_watermark_offsets(TopicPartition(DEAD_LETTERS, 0), DEADLINE_S)
+            consumer.assign([TopicPartition(DEAD_LETTERS, 0, 0)])
+            for letter in consumer.consume(end_offset, DEADLINE_S):
+                headers: Any = dict(letter.headers() or ())
+                jobs.add(int(headers["__dlq.errors.offset"]) * PARTITIONS + int(headers["__dlq.errors.partition"]))
+        return jobs
 
     def _has_no_lag(self) -> bool:
         topic = DescribeOffsets.DescribeShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=[*range(PARTITIONS)])

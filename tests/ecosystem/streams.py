@@ -135,10 +135,12 @@ def configure_group(bootstrap: str, settings: Mapping[str, str]) -> None:
 
 
 @contextmanager
-def application(directory: Path, bootstrap: str, version: str, settings: Mapping[str, str]) -> Iterator[list[Program]]:
+def application(
+    directory: Path, bootstrap: str, version: str, settings: Mapping[str, str], processes: int = PROCESSES
+) -> Iterator[list[Program]]:
     """Runs as soon as all its processes do."""
     programs = []
-    for number in range(PROCESSES):
+    for number in range(processes):
         home = directory / f"process{number}"
         own = {"bootstrap.servers": bootstrap, "state.dir": str(home / "state")}
         timings = {} if settings.get("group.protocol") == "streams" else TIMINGS

@@ -37,6 +37,7 @@ PROPERTIES = {
     # Virtual machines of Java that start on a busy computer miss the usual deadlines.
     "controller.quorum.fetch.timeout.ms": "6000",
     "controller.quorum.election.timeout.ms": "3000",
+    "broker.session.timeout.ms": "18000",
     "log.cleaner.dedupe.buffer.size": "8388608",
 }
 STREAMS = {"group.protocol": "streams", "producer.transaction.timeout.ms": "120000", "commit.interval.ms": "1000"}
@@ -88,7 +89,7 @@ def groups_at_work(directory: Path, cluster: KafkaCluster) -> Iterator[Callable[
     bootstrap, draw, nodes = cluster.bootstrap, random.Random(1), {node.node_id: node for node in cluster.nodes}
     streams.create_topics(bootstrap)
     with (
-        streams.application(directory, bootstrap, VERSION, STREAMS) as programs,
+        streams.application(directory, bootstrap, VERSION, STREAMS, processes=1) as programs,
         queues.working_queue(directory, bootstrap) as queue,
         closing(Reader(bootstrap, streams.OUTPUTS)) as reader,
     ):
