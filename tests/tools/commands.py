@@ -417,8 +417,8 @@ TOOLS: tuple[Tool, ...] = (
 
 LATER: dict[str, str] = {
     "kafka-replica-verification": "It goes on until it is stopped; tests/cluster/test_throttle.py has it.",
-    "kafka-share-consumer-perf-test": "Share groups are not served yet.",
-    "kafka-verifiable-share-consumer": "Share groups are not served yet.",
+    "kafka-share-consumer-perf-test": "It prints times, which differ from run to run.",
+    "kafka-verifiable-share-consumer": "It goes on until it is stopped.",
     "kafka-configs --alter --add-config 'SCRAM-SHA-256=...'": "Users are not served yet.",
 }
 NOT_OURS: dict[str, str] = {
@@ -438,7 +438,6 @@ DIFFERENCES: dict[str, str] = {
     r"^kafka-broker-api-versions": SERVED,
     r"^kafka-features .* describe$": SERVED,
     r"^kafka-features .* upgrade --release-version": SERVED,
-    r"^kafka-console-share-consumer": "Share groups are not served yet.",
     r"^kafka-dump-log .*\.(index|timeindex)": "Apache Kafka sets aside the whole of an active index on disk, filled "
     "with zeros; here it grows.",
     r"^kafka-dump-log .*__consumer_offsets": "Positions are written in version 3 of their record, the last that tools "
