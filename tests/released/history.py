@@ -13,12 +13,19 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
+from client.addresses import parse_addresses
+from client.client import Client as ClusterClient
+from client.features import describe_features
+from tests.conformance.client import Client
+from tests.conformance.inventory import codes
 from tests.support.librdkafka import DEADLINE_S, admin, create_topic, group_consumer, produce, read_topics
+from tests.support.waiting import wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 FOREVER = {"retention.ms": "-1"}
 TOPICS = {**dict.fromkeys(CODECS, 1), "orders": 3, "transfers": 1, "compacted": 1}
 GROUP = "readers"
+QUEUE = "workers"
 
 
 def write(bootstrap: str) -> None:
@@ -52,6 +59,32 @@ def write(bootstrap: str) -> None:
         answer.result(DEADLINE_S)
 
 
+def write_queue(bootstrap: str) -> None:
+    """A share group with a snapshot and an update: its start offset, and two records behind it that are done."""
+    client = Client(int(bootstrap.rpartition(":")[2]), "history")
+    client.quietly("FindCoordinator", key_type=0, coordinator_keys=[QUEUE])
+    client.await_topic("__consumer_offsets")
+    topics = [{"topic_name": "none", "partitions": [{"partition_index": 0, "start_offset": 5}]}]
+    wait_until(
+        lambda: not any(codes(client.quietly("AlterShareGroupOffsets", group_id=QUEUE, topics=topics))), "it is set"
+    )
+    batches = [{"first_offset": 8, "last_offset": 9, "delivery_state": 2, "delivery_count": 1}]
+    written = {"state_epoch": 1, "start_offset": 6, "delivery_complete_count": 2, "state_batches": batches}
+    topics = [{"topic_id": client.await_topic("none"), "partitions": [written]}]
+    assert not any(codes(client.quietly("WriteShareGroupState", group_id=QUEUE, topics=topics)))
+    client.close()
+
+
+def queue_seen(bootstrap: str) -> list[list[int]]:
+    """Returns the start offset and the lag of each partition of the share group."""
+    client = Client(int(bootstrap.rpartition(":")[2]), "history")
+    asked = [{"group_id": QUEUE, "topics": None}]
+    wait_until(lambda: not any(codes(client.quietly("DescribeShareGroupOffsets", groups=asked))), "it is loaded")
+    (group,) = client.quietly("DescribeShareGroupOffsets", groups=asked)["groups"]
+    client.close()
+    return [[each["start_offset"], each["lag"]] for topic in group["topics"] for each in topic["partitions"]]
+
+
 def seen(bootstrap: str) -> dict[str, Any]:
     """As plain values, for JSON."""
     return {
@@ -64,6 +97,11 @@ def seen(bootstrap: str) -> dict[str, Any]:
         }
         for isolation in ("read_uncommitted", "read_committed")
     } | {"offsets": _offsets(bootstrap), "configs": _configs(bootstrap)}
+
+
+def levels(bootstrap: str) -> dict[str, int]:
+    with ClusterClient(parse_addresses(bootstrap)) as client:
+        return {name: feature.level for name, feature in describe_features(client).items() if feature.level}
 
 
 def _offsets(bootstrap: str) -> list[list[Any]]:

@@ -9,23 +9,28 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from tests.released.history import seen, write
+from tests.released.history import levels, queue_seen, seen, write, write_queue
 from tests.support.node import BarnabasNode
 
 HERE = Path(__file__).parent
+PROPERTIES = {"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2"}
 
 
 def make(checkout: Path) -> Path:
     line = ["git", "-C", str(checkout), "rev-parse", "--short=7", "HEAD"]
     archive = HERE / f"{subprocess.run(line, capture_output=True, text=True, check=True).stdout.strip()}.tar.xz"
     with tempfile.TemporaryDirectory() as name:
-        expected = {}
+        expected: dict[str, object] = {}
         for end in ("clean", "killed"):
-            node = BarnabasNode(Path(name) / end, {"transaction.state.log.num.partitions": "2"})
+            node = BarnabasNode(Path(name) / end, PROPERTIES)
             node.checkout = checkout
             try:
                 node.start()
                 write(node.bootstrap)
+                expected["levels"] = found = levels(node.bootstrap)
+                if "share.version" in found:
+                    write_queue(node.bootstrap)
+                    expected["queue"] = queue_seen(node.bootstrap)
                 expected[end] = seen(node.bootstrap)
                 _ = node.stop() if end == "clean" else node.kill()
             finally:

@@ -8,10 +8,7 @@ from typing import Any
 
 import pytest
 
-from client.addresses import parse_addresses
-from client.client import Client
-from client.features import describe_features
-from tests.released.history import seen
+from tests.released.history import levels, queue_seen, seen
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.archives import unpack
 from tests.support.kafka_peer import EARLIER
@@ -22,7 +19,7 @@ KEPT = sorted(Path(__file__).parent.glob("*.tar.xz"))
 # The records and offsets are as old as the archive.
 PROPERTIES = {"offsets.retention.minutes": str(2**31 - 1), "transaction.state.log.num.partitions": "2"}
 LEVELS = {"kraft.version": 1, "metadata.version": 30, "transaction.version": 2}
-"""Those of Apache Kafka 4.3 that these versions served."""
+"""Those of Apache Kafka 4.3 that the first versions served. Later archives name their own."""
 
 
 def unpacked(archive: Path, end: str, directory: Path) -> tuple[BarnabasNode, Any]:
@@ -30,12 +27,11 @@ def unpacked(archive: Path, end: str, directory: Path) -> tuple[BarnabasNode, An
     unpack(archive, directory / "kept")
     node = BarnabasNode(directory, PROPERTIES)
     node.data = directory / "kept" / end
-    return node, json.loads((directory / "kept/expected.json").read_text())[end]
+    return node, kept(directory)[end]
 
 
-def levels(bootstrap: str) -> dict[str, int]:
-    with Client(parse_addresses(bootstrap)) as client:
-        return {name: feature.level for name, feature in describe_features(client).items() if feature.level}
+def kept(directory: Path) -> Any:
+    return json.loads((directory / "kept/expected.json").read_text())
 
 
 @pytest.mark.parametrize("end", ["clean", "killed"])
@@ -54,7 +50,9 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         again = seen(node.bootstrap)
         assert len(again["read_committed"]["orders"]) == len(expected["read_committed"]["orders"]) + 1
         assert again["offsets"] == expected["offsets"]
-        assert levels(node.bootstrap) == LEVELS
+        assert levels(node.bootstrap) == kept(tmp_path).get("levels", LEVELS)
+        if "queue" in kept(tmp_path):
+            assert queue_seen(node.bootstrap) == kept(tmp_path)["queue"] == [[6, 32]]
     finally:
         node.kill()
 

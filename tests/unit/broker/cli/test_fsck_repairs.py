@@ -179,7 +179,7 @@ def test_a_broker_fetches_the_metadata_again() -> None:
 def released() -> MemoryFiles:
     """The metadata of a node that was formatted for a quorum which may change."""
     files = MemoryFiles()
-    with tarfile.open(KEPT[0]) as kept:
+    with tarfile.open(KEPT[0].with_name("95ba3d5.tar.xz")) as kept:
         for member in kept:
             _, _, name = member.name.partition("clean/")
             if member.isfile() and name.startswith((METADATA, META_PROPERTIES)):
