@@ -98,6 +98,8 @@ class House:
             "node.id": "1",
             "offsets.topic.replication.factor": "1",
             "transaction.state.log.replication.factor": "1",
+            "share.coordinator.state.topic.replication.factor": "1",
+            "share.coordinator.state.topic.min.isr": "1",
             "transaction.state.log.min.isr": "1",
             "listeners": addresses(list(DOORS)),
             "advertised.listeners": addresses(listeners("broker")),
