@@ -1,6 +1,6 @@
 """Which of Kafka's test classes are run. Left out are those that need what no process outside the tests' JVM can give:
-a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness, an assignor of
-share groups as a Java class."""
+a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness, an assignor
+of share groups as a Java class."""
 
 from __future__ import annotations
 
