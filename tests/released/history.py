@@ -64,7 +64,7 @@ def write_queue(bootstrap: str) -> None:
     client = Client(int(bootstrap.rpartition(":")[2]), "history")
     client.quietly("FindCoordinator", key_type=0, coordinator_keys=[QUEUE])
     client.await_topic("__consumer_offsets")
-    topics = [{"topic_name": "none", "partitions": [{"partition_index": 0, "start_offset": 5}]}]
+    topics: list[dict[str, Any]] = [{"topic_name": "none", "partitions": [{"partition_index": 0, "start_offset": 5}]}]
     wait_until(
         lambda: not any(codes(client.quietly("AlterShareGroupOffsets", group_id=QUEUE, topics=topics))), "it is set"
     )
