@@ -41,6 +41,8 @@ class OffsetIndex:
         zeros, for example."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndex(f"{len(data)} bytes are no whole number of entries")
+        if data and not any(data):
+            raise CorruptIndex("it holds nothing but zeros")
         values = array("i", data)
         if sys.byteorder == "little":
             values.byteswap()

@@ -138,6 +138,8 @@ class SegmentCheck:
                 self._tell_made_anew(INDEX, str(error))
         data = self._read(TIME_INDEX)
         if data is not None:
+            if self._is_completed and not any(data):
+                data = b""  # A power cut may leave zeros. They send a search to the beginning, as no entry does.
             try:
                 self._times = TimeIndexCheck(TimeIndex.decode(base_offset, data))
             except CorruptIndex as error:

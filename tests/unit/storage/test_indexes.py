@@ -30,7 +30,7 @@ class TestOffsetIndex:
 
     @given(ascending, ascending, st.integers(0, 2**40))
     def test_round_trip(self, offsets: list[int], positions: list[int], base_offset: int) -> None:
-        index = offset_index(offsets, positions, base_offset)
+        index = offset_index(offsets, [each for each in positions if each], base_offset)  # The first batch has none.
         again = OffsetIndex.decode(base_offset, index.encode(), 2**31)
         assert again.relative_offsets == index.relative_offsets
         assert again.positions == index.positions
@@ -55,6 +55,7 @@ class TestOffsetIndex:
             pack(">ii", 5, 1000),
             pack(">ii", -1, 10),
             pack(">ii", 5, -10),
+            bytes(8),
             bytes(80),
             b"\xff" * 16,
         ],

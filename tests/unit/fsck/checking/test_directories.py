@@ -106,6 +106,15 @@ def test_a_compacted_log_is_sound() -> None:
     assert {each.kind for each in findings_in(files)} == {Kind.REPAIR}
 
 
+@pytest.mark.parametrize(("suffix", "entry_bytes"), [(".index", 8), (".timeindex", 12)])
+def test_zeros_of_a_power_cut_in_an_index_are_no_damage(suffix: str, entry_bytes: int) -> None:
+    files = written_cleanly()
+    files.remove(f"{DATA}/.kafka_cleanshutdown")
+    sealed_last = segments_of(files, "plain-0")[-2]
+    files.write_bytes(f"{DATA}/{sealed_last}".replace(".log", suffix), bytes(entry_bytes))
+    assert {each.kind for each in findings_in(files)} == {Kind.REPAIR}
+
+
 def test_an_aborted_transaction_whose_records_are_gone_may_be_in_the_index_or_not() -> None:
     files = MemoryFiles()
     format_directory(files)
