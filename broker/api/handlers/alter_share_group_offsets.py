@@ -40,9 +40,7 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
             keys[partition] = SharePartitionKey(request.group_id, by_name[name].id, index)
     altered = await requests.alter_offsets(request.group_id, {key: asked[each] for each, key in keys.items()})
     topics = {
-        name: Topic(
-            topic_name=name, topic_id=by_name[name].id if name in by_name and name not in refused else ZERO_UUID
-        )
+        name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)
         for name in map(attrgetter("topic_name"), request.topics)
     }
     for partition in asked:
