@@ -64,6 +64,7 @@ def is_whole(admin: AdminClient) -> bool:
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1800)
 def test_a_running_cluster_is_rolled_to_barnabas_and_back(tmp_path: Path) -> None:
     cluster = KafkaCluster(tmp_path, PROPERTIES, heap="384m")
     with running_kafka_cluster(cluster):

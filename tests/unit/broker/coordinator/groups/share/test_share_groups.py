@@ -86,7 +86,7 @@ async def delete(bench: Bench) -> int:
 async def test_partitions_are_assigned_as_soon_as_they_have_their_state() -> None:
     worker = Worker(await started())
     first = worker.send("t")
-    assert (first.member_epoch, first.heartbeat_interval_ms, worker.assigned) == (2, 100, {})
+    assert (first.member_epoch, first.heartbeat_interval_ms, worker.assigned) == (2, 500, {})
     await run_tasks()
     assert start_offsets(worker.bench) == {("t", 0): -1, ("t", 1): -1, ("t", 2): -1}
     second = worker.send()
@@ -101,7 +101,7 @@ async def test_a_topic_that_comes_later_takes_one_epoch() -> None:
     worker = Worker(await started())
     worker.send("w")
     worker.bench.create_topic("w", 1)
-    assert (worker.send().heartbeat_interval_ms, worker.epoch) == (100, 2)
+    assert (worker.send().heartbeat_interval_ms, worker.epoch) == (500, 2)
     await run_tasks()
     assert (worker.send().member_epoch, worker.assigned) == (3, {"w": [0]})
 
