@@ -69,7 +69,7 @@ class ShareGroup:
 
     def retire(self, partition: SharePartition) -> None:
         """Closes the share partition if the group has no session here, and its writes are done."""
-        if not self.sessions_count and not partition.is_busy:
+        if not self.sessions_count and not partition.is_busy and not partition.store_start_at_end():
             partition.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def forget(self, partition: SharePartition) -> None:

@@ -77,6 +77,7 @@ class SharePartition:
         self.failure: ApiError | None = None
         """The reason why it is closed."""
         self._is_start_stored = False
+        self._has_tried_at_end = False
         self._node = group.node
         self._loop = asyncio.get_running_loop()
         self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
@@ -161,6 +162,15 @@ class SharePartition:
             self._timer.cancel()
         self.group.forget(self)
         self.wake()
+
+    def store_start_at_end(self) -> bool:
+        """Returns whether a write has begun. Without it, `latest` would skip the records that come while the workers
+        of a group without a delivery are away. It is no earlier, because Kafka shows no offset while they wait."""
+        if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
+            return False
+        self._is_start_stored = self._has_tried_at_end = True
+        self._write(Change([], can_roll_back=False))
+        return True
 
     # Fetching.
 

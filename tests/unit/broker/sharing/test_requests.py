@@ -188,6 +188,20 @@ async def test_where_a_group_begins(node: MiniNode, client: WireClient, a: Membe
     assert (await node.services.share_persister.call(key_of(node), ReadSummary())).start_offset == first
 
 
+async def test_records_wait_for_a_group_that_has_had_none_yet(
+    node: MiniNode, client: WireClient, a: Member, b: Member
+) -> None:
+    await node.publish(setting("share.auto.offset.reset", "latest"))
+    await produce(client, "t", batch(b"before the group"))
+    await a.fetch(max_wait_ms=0)
+    await until(lambda: list(node.services.sharing.views()))
+    await a.acknowledge(share_session_epoch=-1)
+    await until(lambda: not node.services.sharing.partitions_count)
+    await produce(client, "t", batch(b"while nobody works"))
+    assert (await node.services.share_persister.call(key_of(node), ReadSummary())).start_offset == 1
+    assert await b.acquire() == [(1, 1, 1)]
+
+
 async def test_the_start_of_the_log_moves_on(node: MiniNode, client: WireClient, a: Member) -> None:
     for _ in range(3):
         await produce(client, "t", batch(*TEN))

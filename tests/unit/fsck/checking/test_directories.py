@@ -110,7 +110,7 @@ def test_a_compacted_log_is_sound() -> None:
 def test_zeros_of_a_power_cut_in_an_index_are_no_damage(suffix: str, entry_bytes: int) -> None:
     files = written_cleanly()
     files.remove(f"{DATA}/.kafka_cleanshutdown")
-    sealed_last = segments_of(files, "plain-0")[-2]
+    sealed_last = segments_of(files, "orders-0")[-2]
     files.write_bytes(f"{DATA}/{sealed_last}".replace(".log", suffix), bytes(entry_bytes))
     assert {each.kind for each in findings_in(files)} == {Kind.REPAIR}
 
