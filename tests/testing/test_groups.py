@@ -82,6 +82,7 @@ def test_start_offsets_are_set_exported_imported_and_deleted(broker: Broker, run
     assert broker.committed("mailers") == {JOBS: 3}
     assert "cannot become a share group" in run.refusal("group seek readers --share --to 0 -y")
     assert "needs a share group" in run.refusal("consume jobs -q readers")
+    assert "with --queue" in run.refusal("consume jobs -g workers -e")
     assert "not a share group" in run.text("kafka-share-groups --delete --group readers --group mailers")
     run.text("group delete-offsets workers -t jobs -y")
     assert broker.committed("workers") == {}
