@@ -557,6 +557,7 @@ def a_scram_user(name: str) -> Values:
 def describe_user_scram_credentials(s: Scene) -> Values:
     name = s.new_name()
     s.client.quietly("AlterUserScramCredentials", deletions=[], upsertions=[a_scram_user(name)])
+    s.client.settle()  # The broker answers from its own metadata, which may be behind the controller's.
     return {"users": [{"name": name}]}
 
 

@@ -151,8 +151,8 @@ def test_the_wheel_can_be_made_of_what_is_sent_to_the_builder() -> None:
 
 
 def test_the_image_has_what_every_command_needs() -> None:
-    """kafka-console-producer and kafka-console-consumer are librdkafka's."""
-    assert re.search(r"pip .*install .*/src\[client\]", DOCKERFILE)
+    """kafka-console-producer and kafka-console-consumer are librdkafka's, and zookeeper.connect needs kazoo."""
+    assert re.search(r"pip .*install .*/src\[client,zookeeper\]", DOCKERFILE)
 
 
 def test_the_image_runs_without_privileges() -> None:

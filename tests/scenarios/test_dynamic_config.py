@@ -44,6 +44,13 @@ NOT_SHOWN = {
         if name.startswith("sasl.")
     },
     "group.consumer.assignment.interval.ms": "is for groups: tests/conformance/test_consumer_groups.py",
+    "group.share.assignment.interval.ms": "is for groups: tests/unit/config/test_dynamic.py",
+    "group.streams.assignment.interval.ms": "is for groups, and is read as that of share groups",
+    **{
+        name: "is for queues: tests/unit/broker/sharing/test_dead_letters.py"
+        for name in (*BROKER_KEYS, *TOPIC_KEYS)
+        if name.startswith("errors.deadletterqueue.")
+    },
     "barnabas.compatible.release": "is for clusters from ZooKeeper: tests/unit/zookeeper/migration/test_old_cluster.py",
     "log.cleaner.backoff.ms": "how soon compaction begins shows in time alone",
     "log.cleaner.dedupe.buffer.size": _OF_PASSES,

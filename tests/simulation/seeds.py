@@ -52,7 +52,7 @@ CAUGHT_BY: Final = {
     "unclean-stop-overlooked": 1,
     "stale-epoch-accepted": 9,
     "snapshot-forgets-configs": 1,
-    "coordinators-do-not-wait": 13,
+    "coordinators-do-not-wait": 31,
     "zombies-not-fenced": 1,
     "epoch-not-bumped": 12,
     "stable-offset-too-far": 1,

@@ -121,7 +121,9 @@ READ_AHEAD = {
 def test_the_keys_with_effect_are_those_that_are_read() -> None:
     """The table must not promise what no code reads, nor deny what some code does."""
     sources = "\n".join(
-        path.read_text() for room in ("broker", "client", "protocol") for path in (ROOT / room).rglob("*.py")
+        path.read_text()
+        for room in ("broker", "client", "protocol", "zookeeper/discovery")
+        for path in (ROOT / room).rglob("*.py")
     )
     words = set(re.findall(r"[a-z_]+", sources)) | set(re.findall(r'"([a-z.]+)"', sources))
     quoted = set(re.findall(r'"([a-z0-9.]+)"', sources))

@@ -59,10 +59,11 @@ def test_settings_that_are_kept_for_apache_kafka(caplog: pytest.LogCaptureFixtur
         config(ResourceType.TOPIC, "b", "remote.copy.lag.ms", "0"),
         config(ResourceType.TOPIC, "b", "retention.ms", "5"),
         config(ResourceType.GROUP, "g", "share.delivery.count.limit", "9"),
+        config(ResourceType.GROUP, "g", "streams.assignor.name", "sticky"),
     ]
     assert Teller(caplog, [*topic(1, "a"), *topic(2, "b"), *settings]).first == [
         "remote.copy.lag.ms is set, but without effect, for topic a",
-        "share.delivery.count.limit is set, but without effect, for group g",
+        "streams.assignor.name is set, but without effect, for group g",
     ]
 
 

@@ -358,10 +358,10 @@ async def test_listing_groups_with_filters() -> None:
         ("stable", "consumer", "Stable", "classic"),
         ("preparing", "consumer", "PreparingRebalance", "classic"),
     )
-    assert await bench.list() == [simple, stable, preparing]
+    assert await bench.list() == [simple, preparing, stable], "in the order of Kafka's table"
     assert await bench.list(["stable", " EMPTY "]) == [simple, stable]
     assert await bench.list(["nonsense"]) == []
-    assert await bench.list(types=["Classic"]) == [simple, stable, preparing]
+    assert await bench.list(types=["Classic"]) == [simple, preparing, stable]
     assert await bench.list(types=["consumer"]) == []
     assert await bench.list(["PreparingRebalance"], ["classic", "consumer"]) == [preparing]
 

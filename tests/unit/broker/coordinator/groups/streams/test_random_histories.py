@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from broker.coordinator.groups.settings import StreamsSettings, Timings
@@ -126,7 +126,9 @@ class World:
     async def finish(self) -> None:
         for step in (("refuse", False), ("hold", False), ("partitions", 2), ("standby", 1)):
             await self.step(*step)
-        for _ in range(16):
+        # A slow member may have to give up a task that it never took. It has no change to report then, so the group
+        # waits for its rebalance timeout of a minute, and rebalances once more.
+        for _ in range(24):
             self.round()
             self.bench.time.pass_ms(4_000)
         assert [state for _, _, state, _ in await self.bench.list()] == ["Stable"], "the group does not settle"
@@ -149,6 +151,7 @@ async def run(history: list[Step]) -> None:
 
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.one_of([st.sampled_from(each) for each in STEPS]), min_size=10, max_size=60))
+@example([("round", False), ("round", True), ("fail over", None), ("beat", 3), ("partitions", 0), ("beat", 0)])
 def test_no_task_has_two_members(history: list[Step]) -> None:
     asyncio.run(run(history))
 
