@@ -158,7 +158,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "A member of a share group that waits for its first partitions is told to ask again soon.",
         "With Apache Kafka a new group is idle for a whole heartbeat interval.",
         kafka=is_(5000),
-        here=is_(100),
+        here=is_(500),
     ),
     Difference(
         "DescribeShareGroupOffsets",
