@@ -23,6 +23,7 @@ from broker.metadata.image import MetadataImage, TopicsImage
 from broker.metadata.publishers import LoaderManifest
 from broker.security.origin import Origin
 from config.node_config import NodeConfig
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from raft.log_throttle import LogThrottle
@@ -31,7 +32,6 @@ log = logging.getLogger(__name__)
 
 OFFSETS_TOPIC: Final = "__consumer_offsets"
 TRANSACTIONS_TOPIC: Final = "__transaction_state"
-SHARE_GROUPS_TOPIC: Final = "__share_group_state"
 
 BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
@@ -43,7 +43,7 @@ _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 _REPLICATION_KEYS: Final = {
     OFFSETS_TOPIC: "offsets.topic.replication.factor",
     TRANSACTIONS_TOPIC: "transaction.state.log.replication.factor",
-    SHARE_GROUPS_TOPIC: "share.coordinator.state.topic.replication.factor",
+    SHARE_STATE_TOPIC: "share.coordinator.state.topic.replication.factor",
 }
 
 
@@ -185,7 +185,7 @@ def topic_to_create(name: str, config: NodeConfig) -> CreateTopicsRequest.Creata
             "segment.bytes": str(config.transaction_state_log_segment_bytes),
             "unclean.leader.election.enable": "false",
         }
-    elif name == SHARE_GROUPS_TOPIC:
+    elif name == SHARE_STATE_TOPIC:
         partitions = config.share_coordinator_state_topic_num_partitions
         replication = config.share_coordinator_state_topic_replication_factor
         settings = {

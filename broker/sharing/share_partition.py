@@ -168,9 +168,13 @@ class SharePartition:
         of a group without a delivery are away. It is no earlier, because Kafka shows no offset while they wait."""
         if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
             return False
-        self._is_start_stored = self._has_tried_at_end = True
-        self._write(Change([], can_roll_back=False))
+        self._has_tried_at_end = True
+        self._store_start()
         return True
+
+    def _store_start(self) -> None:
+        self._is_start_stored = True
+        self._write(Change([], can_roll_back=False))
 
     # Fetching.
 
@@ -265,8 +269,7 @@ class SharePartition:
         self._watch_lock(taken[0].lock_end_s)
         if not self._is_start_stored:
             # Else the next leader would choose a start again, and `latest` would skip these records.
-            self._is_start_stored = True
-            self._write(Change([], can_roll_back=False))
+            self._store_start()
         batches = found.batches
         first = batches[bisect_left(batches, taken[0].first_offset, key=_LAST)]
         last = batches[bisect_left(batches, taken[-1].last_offset, key=_LAST)]

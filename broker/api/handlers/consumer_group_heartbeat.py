@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Iterable
-from typing import Any
+from collections.abc import Iterable
 
-from broker.api.handlers.context import RequestContext
+from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, with_offsets_topic
 from broker.coordinator.runtime.answers import Answer
 from protocol.acls import Operation, ResourceType
@@ -13,9 +12,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 
 
-def handle(
-    request: ConsumerGroupHeartbeatRequest, context: RequestContext
-) -> Answer[ConsumerGroupHeartbeatResponse] | Coroutine[Any, Any, Answer[ConsumerGroupHeartbeatResponse]]:
+def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
     if not context.node.groups.settings.serves_consumer_protocol():
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)

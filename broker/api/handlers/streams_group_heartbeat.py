@@ -7,10 +7,7 @@ KafkaApis.handleStreamsGroupHeartbeat.
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
-from typing import Any
-
-from broker.api.handlers.context import RequestContext
+from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, with_offsets_topic
 from broker.coordinator.groups.streams.heartbeats import Heard
 from broker.coordinator.groups.streams.statuses import StatusCode, some_of
@@ -21,9 +18,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
 
 
-def handle(
-    request: StreamsGroupHeartbeatRequest, context: RequestContext
-) -> Answer[StreamsGroupHeartbeatResponse] | Coroutine[Any, Any, Answer[StreamsGroupHeartbeatResponse]]:
+def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
     if not context.node.groups.settings.serves_streams_protocol():
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)

@@ -38,14 +38,9 @@ class ConsumerRequests:
             return _refused(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[ConsumerGroupHeartbeatResponse]:
-            try:
-                return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
-            except ApiError as error:
-                return Outcome(_refused(error), saw=(request.group_id,))
+            return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
 
-        return self._shards.perform(
-            request.group_id, "consumer-group-heartbeat", heartbeat, lambda error: _refused(ApiError(error))
-        )
+        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _refused)
 
     def _check(self, client: Client, request: ConsumerGroupHeartbeatRequest) -> None:
         """Raises ApiError for a request that makes no sense, whatever its group is."""

@@ -59,10 +59,7 @@ class ShareRequests:
             return _refused(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
 
         def operation(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
-            try:
-                return heartbeat(shard.share, client, request, now_ms)
-            except ApiError as error:
-                return Outcome(_refused(error), saw=(group_id,))
+            return heartbeat(shard.share, client, request, now_ms)
 
         def respond(heard: Heard) -> ShareGroupHeartbeatResponse:
             if heard.needs_state and group_id not in self._initializing:
@@ -70,9 +67,7 @@ class ShareRequests:
                 task.add_done_callback(lambda _: self._initializing.pop(group_id))
             return heard.response
 
-        heard = self._shards.perform(
-            group_id, "share-group-heartbeat", operation, lambda error: _refused(ApiError(error))
-        )
+        heard = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _refused)
         return mapped(heard, respond)
 
     def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:

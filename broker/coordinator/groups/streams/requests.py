@@ -29,14 +29,9 @@ class StreamsRequests:
             return _refused(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
-            try:
-                return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
-            except ApiError as error:
-                return Outcome(_refused(error), saw=(request.group_id,))
+            return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
 
-        return self._shards.perform(
-            request.group_id, "streams-group-heartbeat", heartbeat, lambda error: _refused(ApiError(error))
-        )
+        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _refused)
 
     def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
