@@ -1,7 +1,6 @@
 """Dead letter topics: whether a group may use one, its creation, and the way to its leader.
 
-The broker writes with its own rights. So a topic takes dead letters only if its name has the cluster's prefix, and if
-its own settings allow them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic, ShareGroupDLQMetadataCacheHelper.
+`config/dead_letters.py` has the rules. Counterpart: ShareGroupDLQStateManager, ShareGroupDLQMetadataCacheHelper.
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ from broker.network.peer import Peer
 from broker.replication.leader.delayed import DelayedProduce
 from broker.replication.replica import ACKS_ALL, Replica
 from broker.sharing.sharing import Sharing
+from config.dead_letters import ENABLE, obstacle
 from config.definition import as_int
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -22,7 +22,6 @@ from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsRes
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from storage.validation import prepare_append
 
-ENABLE: Final = "errors.deadletterqueue.group.enable"
 TIMEOUT_MS: Final = 25_000
 _NEW_TOPIC: Final = {ENABLE: "true", "message.timestamp.type": "CreateTime"}
 _IS_COMING: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
@@ -48,21 +47,15 @@ class DeadLetterTopics:
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
 
     async def destination(self, name: str, source_partition: int) -> Destination:
-        layers = self._node.layers()
-        _check_name(name, layers.effective.errors_deadletterqueue_topic_name_prefix or "")
         if name not in self._node.image().topics.by_name:
-            if not layers.effective.errors_deadletterqueue_auto_create_topics_enable:
-                raise Unusable(
-                    f"{name!r} does not exist, and errors.deadletterqueue.auto.create.topics.enable is false"
-                )
+            self._check_rules(name, is_enabled=None)
             await self._create(name)
         image = self._node.image()
         topic = image.topics.by_name.get(name)
         if topic is None or not topic.partitions:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{name} is being created")
-        values = layers.topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
-        if not values[ENABLE]:
-            raise Unusable(f"topic {name} does not set {ENABLE}=true")
+        values = self._node.layers().topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
+        self._check_rules(name, is_enabled=bool(values[ENABLE]))
         partition = source_partition % len(topic.partitions)
         leader_id = topic.partitions[partition].leader
         return Destination(name, topic.id, partition, leader_id, as_int(values["max.message.bytes"]))
@@ -82,6 +75,13 @@ class DeadLetterTopics:
         for _, peer in self._peers.values():
             peer.close()
         self._peers.clear()
+
+    def _check_rules(self, name: str, *, is_enabled: bool | None) -> None:
+        config = self._node.layers().effective
+        prefix = config.errors_deadletterqueue_topic_name_prefix or ""
+        may_create = config.errors_deadletterqueue_auto_create_topics_enable
+        if problem := obstacle(name, prefix, may_create=may_create, is_enabled=is_enabled):
+            raise Unusable(problem)
 
     async def _create(self, name: str) -> None:
         configs = [CreateTopicsRequest.CreatableTopicConfig(name=key, value=value) for key, value in _NEW_TOPIC.items()]
@@ -124,15 +124,6 @@ class DeadLetterTopics:
         response = await known[1].send(ProduceRequest(acks=ACKS_ALL, timeout_ms=TIMEOUT_MS, topic_data=[topic]))
         assert isinstance(response, ProduceResponse)
         return ErrorCode(response.responses[0].partition_responses[0].error_code)
-
-
-def _check_name(name: str, prefix: str) -> None:
-    if not name:
-        raise Unusable("errors.deadletterqueue.topic.name is empty")
-    if name.startswith("__"):
-        raise Unusable(f"{name!r} begins with __, as internal topics do")
-    if not name.startswith(prefix):
-        raise Unusable(f"{name!r} does not begin with {prefix!r} (errors.deadletterqueue.topic.name.prefix)")
 
 
 def _check(code: ErrorCode, problem: str) -> None:

@@ -6,12 +6,10 @@ Counterpart: ShareGroupConfigProvider.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from config.dead_letters import DEAD_LETTERS_VERSION, TOPIC_NAME
 from config.dynamic import ConfigLayers
-
-DEAD_LETTERS_VERSION: Final = 2
-"""The level of share.version that has dead letter topics."""
 
 
 class ShareSettings(NamedTuple):
@@ -27,7 +25,7 @@ class ShareSettings(NamedTuple):
 
 
 def share_settings(layers: ConfigLayers, overrides: Mapping[str, str], share_version: int) -> ShareSettings:
-    dead_letter_topic = str(layers.group_value("errors.deadletterqueue.topic.name", overrides) or "")
+    dead_letter_topic = str(layers.group_value(TOPIC_NAME, overrides) or "")
     return ShareSettings(
         lock_duration_ms=layers.group_number("share.record.lock.duration.ms", overrides),
         delivery_count_limit=layers.group_number("share.delivery.count.limit", overrides),

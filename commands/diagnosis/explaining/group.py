@@ -16,7 +16,7 @@ from client.errors import ClientError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import whole_reach_of
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
-from commands.diagnosis.explaining import queue, streams
+from commands.diagnosis.explaining import dead_letters, queue, streams
 from commands.diagnosis.finding import some
 from commands.diagnosis.group_history import Rebalance
 from commands.diagnosis.group_looks import OFFSETS_TOPIC, RESTLESS, recent_rebalances
@@ -76,10 +76,11 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
     type: str | UnsetType = UNSET
-    """Groups of consumers have neither this nor the next three."""
+    """Groups of consumers have neither this nor the next four."""
     protocol: str | UnsetType = UNSET
     """Of a classic group that reads no topics."""
     shares: list[queue.Share] | UnsetType = UNSET
+    dead_letter_topic: dead_letters.DeadLetters | UnsetType = UNSET
     tasks: streams.StreamsFacts | UnsetType = UNSET
 
 
@@ -115,6 +116,7 @@ def look(client: Client, name: str, asked_ms: int, pages: Pages) -> GroupFacts:
         facts.type, facts.protocol = CLASSIC, group.other_protocol
     elif group.type == SHARE:
         facts.type, facts.shares = SHARE, queue.look(client, group, pages)
+        facts.dead_letter_topic = dead_letters.look(client, group) or UNSET
     else:
         facts.uncommitted = _uncommitted(client, group)
         facts.lags = _lags(client, group)
@@ -197,6 +199,8 @@ def sentences(facts: GroupFacts) -> Iterator[str]:
         yield f"It reads no topics: its members share work by the protocol {facts.protocol}."
     elif facts.shares is not UNSET:
         yield from queue.sentences(facts.group, facts.shares)
+        if facts.dead_letter_topic is not UNSET:
+            yield from dead_letters.sentences(facts.dead_letter_topic)
     else:
         yield from _waiting(facts) if facts.tasks is UNSET else streams.sentences(facts.tasks)
         yield from _why_behind(facts)
