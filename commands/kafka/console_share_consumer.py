@@ -26,6 +26,7 @@ OPTIONS: Final = Options(
         Option("group", f"the share group ({NAME})", Takes.TEXT, "GROUP"),
         Option("release", "give each record back for another delivery"),
         Option("reject", "set each record aside"),
+        Option("reject-message-on-error", "set a record aside if it cannot be printed, and go on"),
         Option("max-messages", "end after so many records", Takes.NUMBER, "N"),
         Option("timeout-ms", "end when no record has come for so long", Takes.NUMBER, "MS"),
         *FORMATTING,
@@ -34,7 +35,7 @@ OPTIONS: Final = Options(
         Option("command-config", "a file of such properties", Takes.TEXT, "FILE"),
         Option("consumer-config", "the same", Takes.TEXT, "FILE"),
     ),
-    later="enable-systest-events reject-message-on-error",
+    later="enable-systest-events",
 )
 
 
@@ -56,6 +57,11 @@ def run(arguments: Sequence[str]) -> int:
     def print_records(records: Records) -> bytes:
         return b"" if formatter is None else b"".join(map(formatter.line, records))
 
-    queue = Queue(min(groups, default=NAME), [options.needed("topic")], min(outcomes, default=Acknowledgement.ACCEPT))
+    queue = Queue(
+        min(groups, default=NAME),
+        [options.needed("topic")],
+        min(outcomes, default=Acknowledgement.ACCEPT),
+        rejects_unprintable=options.has("reject-message-on-error"),
+    )
     client = Client(parse_addresses(servers), settings_of(properties, TIMES))
     return printed_to_the_end(QueueReading(client, queue, print_records, *limits_of(options)))

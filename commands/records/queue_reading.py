@@ -33,6 +33,8 @@ class Queue(NamedTuple):
     outcome: Acknowledgement = Acknowledgement.ACCEPT
     """For the records that were written out."""
     ends_when_drained: bool = False
+    rejects_unprintable: bool = False
+    """Whether a record that cannot be printed is set aside. Otherwise it ends the reading."""
 
 
 class QueueReading(Reading):
@@ -83,8 +85,14 @@ class QueueReading(Reading):
             self._due.setdefault(partition, {}).update(dict.fromkeys(gaps, Acknowledgement.GAP))
 
     def text_of(self, records: Records) -> bytes:
-        text = self._print_records(records)
-        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), self._queue.outcome))
+        try:
+            text, outcome = self._print_records(records), self._queue.outcome
+        except ClientError as error:
+            if len(records) > 1 or not self._queue.rejects_unprintable:
+                raise  # `Reading` tries several records again one by one.
+            warn(error)
+            text, outcome = b"", Acknowledgement.REJECT
+        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
         return text
 
     def is_over(self) -> bool:

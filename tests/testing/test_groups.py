@@ -59,6 +59,16 @@ def test_a_queue_is_read_record_by_record_from_the_command_line(broker: Broker, 
     assert run.text(f"{take} -e") == ""
 
 
+def test_a_record_that_cannot_be_printed_is_rejected_only_on_request(broker: Broker, run: Commands) -> None:
+    broker.configure_group("workers", {"share.auto.offset.reset": "earliest"})
+    run.text("produce numbers AAAA bad AAAB")
+    take = "kafka-console-share-consumer --topic numbers --group workers --value-deserializer IntegerDeserializer"
+    failed = run.run(f"{take} --max-messages 3")
+    assert (failed.code, failed.out) == (1, "1094795585\n")
+    assert run.text(f"{take} --max-messages 2 --reject-message-on-error") == "1094795586\n"
+    broker.wait_until_consumed("numbers", "workers", timeout=0)
+
+
 def test_lag_leaves_out_records_that_are_done_behind_a_locked_one(broker: Broker, client: Client) -> None:
     new_queue(client, "workers", "jobs")
     worker = holding(client, "workers", "jobs", 1)
