@@ -10,15 +10,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.client import Client
-from client.errors import Refused
 from client.escaping import escape
-from client.groups import CONSUMER, delete_offsets, list_groups
-from client.offsets import leaders
-from commands.kafka.group_tool import COMMON, OF_OFFSETS, GroupTool, chosen, partitions_of
-from commands.kafka.java_errors import exception, sentence
+from client.groups import CONSUMER, list_groups
+from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, TOPICS, GroupTool, chosen
 from commands.kafka.options import Option, Options, Parsed, Takes
-from commands.kafka.tables import Column, lines, print_apart
-from protocol.errors import ErrorCode
+from commands.kafka.tables import Column, lines
 from protocol.patterns.re2 import compile_re2
 from protocol.patterns.syntax import PatternError
 
@@ -30,8 +26,8 @@ OPTIONS: Final = Options(
         *COMMON,
         Option("type", "with --list show the type, and only groups of these", Takes.PERHAPS, "TYPE,..."),
         *OF_OFFSETS,
-        Option("shift-by", "reset to so many records later, or earlier", Takes.NUMBER, "N"),
-        Option("by-duration", "reset to so long ago, as P1DT12H", Takes.TEXT, "DURATION"),
+        *TOPICS,
+        *RELATIVE,
         Option("validate-regex", "check an expression for subscriptions, without a cluster", Takes.TEXT, "REGEX"),
     ),
 )
@@ -65,7 +61,9 @@ def _run(client: Client, action: str, options: Parsed) -> None:
 
             reset(client, TOOL, TOOL.named(client, options), options)
         case "delete-offsets":
-            _delete_offsets(client, options.needed("group"), options.values("topic"))
+            from commands.kafka.delete_offsets import delete_and_report
+
+            delete_and_report(client, options.needed("group"), options.values("topic"))
 
 
 def _validate_regex(text: str) -> None:
@@ -95,31 +93,3 @@ def _list(client: Client, options: Parsed) -> None:
         for group in groups
     ]
     print(*lines(columns, rows), sep="\n")
-
-
-def _delete_offsets(client: Client, group: str, topics: Sequence[str]) -> None:
-    named = [partition for topic in topics if ":" in topic for partition in partitions_of(topic)]
-    whole = [topic for topic in topics if ":" not in topic]
-    there = leaders(client, whole)
-    unknown = [topic for topic in whole if not any(partition.topic == topic for partition in there)]
-    wanted = sorted({*named, *there})
-    whole_error = 0
-    try:
-        codes = delete_offsets(client, group, wanted) if wanted else {}
-    except Refused as error:
-        whole_error = error.code
-        codes = dict.fromkeys(wanted, error.code)
-    if whole_error:
-        print(f"\nError: {sentence(whole_error)}")
-    elif any(codes.values()):
-        print("\nError: Encountered some partition-level error, see the follow-up details.")
-    else:
-        print(f"Request succeeded for deleting offsets from group {escape(group)}.")
-    rows: list[tuple[object, ...]] = [
-        (*partition, f"Error: {exception(code)}" if code else "Successful") for partition, code in codes.items()
-    ]
-    missing = exception(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    rows += [(topic, None, f"Error: {missing}") for topic in unknown]
-    print_apart(
-        lines((Column("TOPIC", 15), Column("PARTITION", 10), Column("STATUS", 15, grows=False)), sorted(rows, key=str))
-    )

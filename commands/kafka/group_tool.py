@@ -38,8 +38,6 @@ COMMON: Final = (
 OF_OFFSETS: Final = (
     Option("reset-offsets", "set the offsets of groups without members"),
     Option("delete-offsets", "delete the offsets of a group in topics"),
-    Option("topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", Takes.TEXT, "TOPIC"),
-    Option("all-topics", "all topics in which the group has offsets"),
     Option("to-earliest", "reset to the first record"),
     Option("to-latest", "reset to the end"),
     Option("to-current", "keep the group's offsets"),
@@ -50,12 +48,24 @@ OF_OFFSETS: Final = (
     Option("execute", "set it"),
     Option("export", "print offsets as CSV"),
 )
+TOPICS: Final = (
+    Option("topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", Takes.TEXT, "TOPIC"),
+    Option("all-topics", "all topics in which the group has offsets"),
+)
+RELATIVE: Final = (
+    Option("shift-by", "reset to so many records later, or earlier", Takes.NUMBER, "N"),
+    Option("by-duration", "reset to so long ago, as P1DT12H", Takes.TEXT, "DURATION"),
+)
 _ACTIONS: Final = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 _FITTING: Final = {
     "group": ("describe", "delete", "reset-offsets", "delete-offsets"),
     "all-groups": ("describe", "delete", "reset-offsets"),
     "topic": ("reset-offsets", "delete-offsets"),
     "all-topics": ("reset-offsets",),
+    "input-topic": ("reset-offsets", "delete-offsets"),
+    "all-input-topics": ("reset-offsets", "delete-offsets"),
+    "delete-internal-topic": ("reset-offsets",),
+    "delete-all-internal-topics": ("reset-offsets", "delete"),
     "members": ("describe",),
     "offsets": ("describe",),
     "state": ("describe", "list"),
@@ -71,6 +81,11 @@ class GroupTool(NamedTuple):
     states: Sequence[str]
     failure_code: int = 0
     """The exit code after the cluster has refused something."""
+    topic_option: str = "topic"
+    all_topics_option: str = "all-topics"
+
+    def has_topics(self, options: Parsed) -> bool:
+        return options.has(self.topic_option) or options.has(self.all_topics_option)
 
     def checked_action(self, options: Parsed) -> str:
         usage = self.options.usage
@@ -91,8 +106,8 @@ class GroupTool(NamedTuple):
                 raise usage(f'Option "[{option}]" can\'t be used with option "[{action}]"')
         if action == "describe" and sum(map(options.has, ("members", "offsets", "state"))) > 1:
             raise usage("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-        if action == "delete-offsets" and not options.has("topic"):
-            raise usage("Option [delete-offsets] takes the following options: [topic], [group]")
+        if action == "delete-offsets" and not self.has_topics(options):
+            raise usage(f"Option [delete-offsets] takes the following options: [{self.topic_option}], [group]")
         return action
 
     def run(self, options: Parsed, act: Callable[[Client, str, Parsed], None]) -> int:
@@ -130,8 +145,9 @@ class GroupTool(NamedTuple):
         except Refused as error:
             raise ClientError(exception(error.code, str(error))) from error
 
-    def delete(self, client: Client, groups: Collection[str], separator: str) -> None:
-        """`separator` stands between the names in the report. The tools of the newer types spare all other groups."""
+    def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
+        """Returns the deleted groups. `separator` is between their names in the report. The tools of the newer types
+        spare all other groups."""
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}
         for group in (each for each in groups if each in own):
@@ -139,7 +155,9 @@ class GroupTool(NamedTuple):
                 delete_group(client, group)
             except ClientError as error:
                 failed[group] = exception(error.code) if isinstance(error, Refused) else str(error)
-        self._report(escape(separator.join(each for each in groups if each not in failed)), failed)
+        deleted = [each for each in groups if each not in failed]
+        self._report(escape(separator.join(deleted)), failed)
+        return deleted
 
     def _report(self, deleted: str, failed: Mapping[str, str]) -> None:
         if not failed:

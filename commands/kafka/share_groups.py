@@ -15,7 +15,7 @@ from client.escaping import escape
 from client.groups import EMPTY, SHARE, Group
 from client.share_groups import delete_start_offsets, start_offsets
 from commands.kafka.consumer_group_tables import assignment_text
-from commands.kafka.group_tool import COMMON, OF_OFFSETS, GroupTool
+from commands.kafka.group_tool import COMMON, OF_OFFSETS, TOPICS, GroupTool
 from commands.kafka.java_errors import sentence
 from commands.kafka.options import Options, Parsed
 from commands.kafka.reset_offsets import reset
@@ -24,7 +24,7 @@ from commands.kafka.tables import Column, lines, print_apart
 OPTIONS: Final = Options(
     "kafka-share-groups",
     "This tool helps to list, describe, delete and manage the offsets of share groups.",
-    (*COMMON, *OF_OFFSETS),
+    (*COMMON, *OF_OFFSETS, *TOPICS),
 )
 TOOL: Final = GroupTool(SHARE, OPTIONS, ("Stable", "Dead", "Empty"))
 _GROUP: Final = Column("GROUP", 15)

@@ -1,4 +1,7 @@
-"""`kafka-streams-groups`: list, describe and delete streams groups. Counterpart: StreamsGroupCommand."""
+"""`kafka-streams-groups`: list, describe and delete streams groups, and change their offsets.
+
+Counterpart: StreamsGroupCommand.
+"""
 
 from __future__ import annotations
 
@@ -10,19 +13,29 @@ from client.client import Client
 from client.escaping import escape
 from client.groups import EMPTY, STREAMS, Group, Tasks
 from client.lag import whole_reach_of
-from commands.kafka.group_tool import COMMON, SCENARIOS, GroupTool
-from commands.kafka.options import Options, Parsed
+from commands.kafka import internal_topics
+from commands.kafka.delete_offsets import delete_and_report
+from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, GroupTool
+from commands.kafka.options import Option, Options, Parsed, Takes
+from commands.kafka.reset_offsets import committed_inputs, reset
 from commands.kafka.tables import Column, lines
 
 OPTIONS: Final = Options(
     "kafka-streams-groups",
-    "This tool helps to list, describe and delete streams groups. `barnabas group` changes their offsets.",
-    COMMON,
-    later=" ".join(SCENARIOS)
-    + " reset-offsets delete-offsets input-topic all-input-topics dry-run execute export topology"
-    " delete-internal-topic delete-all-internal-topics",
+    "This tool helps to list, describe, delete and manage the offsets of streams groups.",
+    (
+        *COMMON,
+        *OF_OFFSETS,
+        *RELATIVE,
+        Option("input-topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", Takes.TEXT, "TOPIC"),
+        Option("all-input-topics", "all source topics in which the group has offsets"),
+        Option("delete-internal-topic", "after a reset, delete this internal topic (repeatable)", Takes.TEXT, "TOPIC"),
+        Option("delete-all-internal-topics", "after a reset or with the group, delete its internal topics"),
+    ),
+    later="topology",
 )
-TOOL: Final = GroupTool(STREAMS, OPTIONS, ("Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"), 1)
+_STATES: Final = ("Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
+TOOL: Final = GroupTool(STREAMS, OPTIONS, _STATES, 1, "input-topic", "all-input-topics")
 _GROUP: Final = Column("GROUP", 15)
 
 
@@ -32,13 +45,42 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _act(client: Client, action: str, options: Parsed) -> None:
-    if action == "list":
-        TOOL.print_list(client, options)
-    elif action == "delete":
-        TOOL.delete(client, TOOL.named(client, options), "', '")
-    else:
-        for name in TOOL.named(client, options):
-            _describe(client, TOOL.described(client, name), options)
+    match action:
+        case "list":
+            TOOL.print_list(client, options)
+        case "describe":
+            for name in TOOL.named(client, options):
+                _describe(client, TOOL.described(client, name), options)
+        case "delete":
+            _delete(client, TOOL.named(client, options), options)
+        case "reset-offsets":
+            _reset(client, options)
+        case "delete-offsets":
+            group, topics = options.needed("group"), options.values("input-topic")
+            if options.has("all-input-topics"):
+                topics = [f"{topic}:{number}" for topic, number in committed_inputs(client, group)]
+            delete_and_report(client, group, topics)
+
+
+def _delete(client: Client, groups: Sequence[str], options: Parsed) -> None:
+    # A deleted group has no topology any more.
+    topics = {group: internal_topics.of(client, group) for group in groups if options.has("delete-all-internal-topics")}
+    deleted = [group for group in TOOL.delete(client, groups, "', '") if topics.get(group)]
+    if cleared := [group for group in deleted if internal_topics.delete(client, group, topics[group])]:
+        names = escape("', '".join(cleared))
+        print(f"Deletion of associated internal topics of the streams groups ('{names}') was successful.")
+
+
+def _reset(client: Client, options: Parsed) -> None:
+    for name in ("delete-all-internal-topics", "delete-internal-topic"):
+        if options.has(name) and not options.has("execute"):
+            raise OPTIONS.usage(f"Option [{name}] takes [execute] when [reset-offsets] is used.")
+    for group in reset(client, TOOL, TOOL.named(client, options), options):
+        if options.has("delete-all-internal-topics"):
+            topics = internal_topics.of(client, group)
+        else:
+            topics = internal_topics.inferred(group, options.values("delete-internal-topic"))
+        internal_topics.delete(client, group, topics)
 
 
 def _describe(client: Client, group: Group, options: Parsed) -> None:

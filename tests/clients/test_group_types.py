@@ -9,9 +9,11 @@ import pytest
 
 from client.addresses import Address, parse_addresses
 from client.client import Client
+from client.groups import commit, committed
 from client.membership import Application, Membership
 from client.offsets import LATEST, list_offsets
 from client.share_consumer import Acknowledgement
+from client.topics import topic_names
 from commands.diagnosis.node_pages import get
 from protocol.ids import TopicPartition
 from tests.support.kafka_commands import Commands
@@ -24,6 +26,9 @@ from tests.support.waiting import wait_until
 from tests.support.wire import produce
 
 JOBS = TopicPartition("jobs", 0)
+STREAMS = "kafka-streams-groups --group"
+RESET = "--reset-offsets --all-input-topics --to-earliest --execute"
+WITH_TOPICS = "--delete-all-internal-topics"
 
 
 @pytest.fixture(scope="module")
@@ -78,6 +83,78 @@ def test_a_queue_shows_which_records_are_with_whom(node: BarnabasNode, run: Comm
     assert value("share_group_count", state="Stable") == value("group_count", protocol="share") == [1]
     worker.close()
     assert value("share_group_lag", group="workers", topic="jobs") == [4], "also without members"
+
+
+def test_a_queue_shows_why_its_dead_letter_topic_takes_no_records(run: Commands, client: Client) -> None:
+    def explained() -> str:
+        return str(run.rows("explain group mailers")[0]["explanation"][-1])
+
+    def after(line: str, expected: str) -> None:
+        run.text(line)
+        wait_until(lambda: expected in explained(), expected)
+
+    run.text("topic create mails")
+    new_queue(client, "mailers", "mails")
+    assert "dead letter" not in explained()
+    key = "errors.deadletterqueue"
+    after(f"config set group mailers {key}.topic.name=failed", "because 'failed' does not begin with 'dlq.'")
+    after(f"config set group mailers {key}.topic.name=dlq.mails", "because 'dlq.mails' does not exist")
+    after("topic create dlq.mails", f"because topic dlq.mails does not set {key}.group.enable=true")
+    after(f"config set topic dlq.mails {key}.group.enable=true", "go to the dead letter topic dlq.mails.")
+
+
+def stopped_application(run: Commands, client: Client, group: str) -> tuple[TopicPartition, TopicPartition]:
+    """Returns the partition that the group reads, with 3 records, and another one. Its offsets are 3 and 0."""
+    source, other = TopicPartition(f"{group}-in", 0), TopicPartition(f"{group}-other", 0)
+    run.text(f"topic create {source.topic} {other.topic}")
+    wait_until(lambda: list_offsets(client, {source: LATEST}))
+    assert [produce(str(client.coordinator(group, is_new=True).address), source.topic, b"a") for _ in "abc"] == [0] * 3
+    member = StreamsMember(client, group, "one", source.topic)
+    member.take(1)
+    busy = run.text(f"{STREAMS} {group} --reset-offsets --all-input-topics --to-earliest --execute {WITH_TOPICS}")
+    assert "can only be reset if the group" in busy
+    assert "could not be deleted" in run.text(f"{STREAMS} {group} --delete {WITH_TOPICS}")
+    member.leave()
+    commit(client, group, {source: 3, other: 0})
+    assert f"{group}-store-changelog" in topic_names(client)
+    return source, other
+
+
+def test_kafka_streams_groups_changes_the_offsets_of_input_topics(run: Commands, client: Client) -> None:
+    source, other = stopped_application(run, client, "sums")
+    reset = f"{STREAMS} sums --reset-offsets"
+    assert run.text(f"{reset} --all-input-topics --to-earliest --dry-run --export") == "sums-in,0,0\n\n"
+    assert run.text(f"{reset} --input-topic sums-in --shift-by -1 --execute").split()[4:] == [
+        "sums",
+        "sums-in",
+        "0",
+        "2",
+    ]
+    foreign = run.text(f"{reset} --input-topic sums-store-changelog --to-earliest --execute {WITH_TOPICS}")
+    assert "not part of the group" in foreign
+    assert "[execute] or [dry-run]" in run.refusal(f"{reset} --all-input-topics --to-earliest")
+    assert "takes [execute]" in run.refusal(f"{reset} --all-input-topics --to-earliest --dry-run {WITH_TOPICS}")
+    assert {each: at.offset for each, at in committed(client, "sums").items()} == {source: 2, other: 0}
+    assert "Request succeeded" in run.text(f"{STREAMS} sums --delete-offsets --all-input-topics")
+    assert list(committed(client, "sums")) == [other]
+    assert "sums-store-changelog" in topic_names(client)
+
+
+@pytest.mark.parametrize(
+    ("group", "rest"),
+    [
+        ("all", f"{RESET} {WITH_TOPICS}"),
+        ("named", f"{RESET} --delete-internal-topic named-in --delete-internal-topic named-store-changelog"),
+        ("gone", f"--delete {WITH_TOPICS}"),
+    ],
+)
+def test_kafka_streams_groups_deletes_only_internal_topics(
+    run: Commands, client: Client, group: str, rest: str
+) -> None:
+    source, other = stopped_application(run, client, group)
+    run.text(f"{STREAMS} {group} {rest}")
+    wait_until(lambda: f"{group}-store-changelog" not in topic_names(client))
+    assert {source.topic, other.topic} <= set(topic_names(client))
 
 
 def test_a_streams_group_shows_why_it_is_not_ready_and_which_tasks_wait(run: Commands, client: Client) -> None:

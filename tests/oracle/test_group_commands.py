@@ -10,6 +10,8 @@ import pytest
 
 from client.addresses import parse_addresses
 from client.client import Client
+from client.groups import commit
+from protocol.ids import TopicPartition
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_commands import command, output
 from tests.support.kafka_peer import VERSION
@@ -41,6 +43,20 @@ ALIKE = [
     "kafka-share-groups --reset-offsets --group idle --all-topics --to-current --dry-run --export",
     "kafka-share-groups --delete-offsets --group workers --topic jobs",
     "kafka-share-groups --delete-offsets --group idle --topic none",
+    *(
+        f"kafka-streams-groups --group {rest}"
+        for rest in (
+            "app --reset-offsets --all-input-topics --to-earliest --execute",
+            "app --delete-offsets --input-topic jobs",
+            "stopped --reset-offsets --input-topic jobs:0 --to-offset 2 --execute",
+            "stopped --reset-offsets --all-input-topics --shift-by -1 --dry-run",
+            "stopped --reset-offsets --all-input-topics --by-duration P1D --dry-run --export",
+            "stopped --reset-offsets --input-topic app-store-changelog --to-latest --dry-run",
+            "stopped --delete-offsets --input-topic app-store-changelog",
+            "none --reset-offsets --input-topic jobs --to-latest --dry-run",
+            "none --delete-offsets --input-topic jobs",
+        )
+    ),
 ]
 
 
@@ -52,6 +68,13 @@ def address(tmp_path: Path) -> Iterator[str]:
         yield kafka.start().bootstrap
     finally:
         kafka.kill()
+
+
+def stopped_application(client: Client, group: str) -> None:
+    member = StreamsMember(client, group, "one", "jobs")
+    member.take(1)
+    member.leave()
+    commit(client, group, {TopicPartition("jobs", 0): 3})
 
 
 @pytest.mark.timeout(600)
@@ -67,6 +90,7 @@ def test_our_commands_serve_queues_and_streams_of_apache_kafka(address: str) -> 
         holding(client, "workers", "jobs", 1)
         StreamsMember(client, "app", "one", "jobs").take(1)
         StreamsMember(client, "early", "one", "absent").beat()
+        stopped_application(client, "stopped")
         described = json.loads(ours("group describe workers"))
         assert (described["type"], described["lag"]) == ("share", 3)
         assert json.loads(ours("group describe app"))["members"][0]["active_tasks"] == ["0_0"]
@@ -82,5 +106,11 @@ def test_our_commands_serve_queues_and_streams_of_apache_kafka(address: str) -> 
             if (theirs.code, theirs.out) != (own.code, own.out):
                 different.append(f"{line}\n{theirs.code} {theirs.out!r}\n{own.code} {own.out!r}")
         assert not different, "\n".join(different)
+
+        stopped_application(client, "twin")
+        for rest in ("--delete-offsets --all-input-topics", "--delete --delete-all-internal-topics"):
+            line = f"{rest} --bootstrap-server {address} --group"
+            theirs = shared_tools(VERSION).run(MAINS["kafka-streams-groups"], [*line.split(), "twin"])
+            assert command(f"kafka-streams-groups {line} stopped").out == theirs.out.replace("twin", "stopped")
     assert json.loads(ours("group delete-offsets idle -t jobs -y"))["result"] == "deleted"
     assert json.loads(ours("group delete idle -y"))["result"] == "deleted"

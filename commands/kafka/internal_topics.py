@@ -1,0 +1,57 @@
+"""The repartition and changelog topics that `kafka-streams-groups` deletes.
+
+A topology can call any topic internal. So a topic is deleted only if it also has a name as Kafka Streams makes them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from client.any_group import find_of_type
+from client.client import Client
+from client.errors import Refused
+from client.escaping import escape
+from client.groups import STREAMS
+from client.topics import delete_topics
+
+_ENDING: Final = re.compile(
+    r"-(changelog|repartition|subscription-(registration|response)-topic"
+    r"|KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+-topic)$"
+)
+
+
+def of(client: Client, group: str) -> list[str]:
+    """Returns the existing ones of a group. A source topic that serves as a changelog is not among them."""
+    found = find_of_type(client, group, STREAMS)
+    if found is None or found.topology is None:
+        return []
+    topology = found.topology
+    return inferred(group, sorted((topology.partitions.keys() & topology.internal) - {*topology.sources}))
+
+
+def inferred(group: str, topics: Iterable[str]) -> list[str]:
+    """Returns the topics with the names of a group's internal ones, and prints an error for each other one."""
+    own = []
+    for topic in dict.fromkeys(topics):
+        if topic.startswith(f"{group}-") and _ENDING.search(topic):
+            own.append(topic)
+        else:
+            print(
+                f"\nError: The internal topic '{escape(topic)}' is not inferred as internal and thus will not be "
+                f"deleted with the group '{escape(group)}'."
+            )
+    return own
+
+
+def delete(client: Client, group: str, topics: Iterable[str]) -> bool:
+    """Returns whether all topics are deleted, and prints an error for each other one."""
+    is_done = True
+    for topic in topics:
+        try:
+            delete_topics(client, [topic])
+        except Refused as error:
+            is_done = False
+            print(f"\nError: Deleting internal topics for group '{escape(group)}' failed due to {escape(str(error))}")
+    return is_done
