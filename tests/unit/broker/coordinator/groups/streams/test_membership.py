@@ -74,6 +74,24 @@ async def test_a_member_that_keeps_a_task_too_long_is_removed() -> None:
     assert len(b.held.active) == 3
 
 
+async def test_only_a_report_shows_that_a_member_never_took_a_task() -> None:
+    """As in Apache Kafka 4.4: a member that reports no change may be starting the task."""
+    bench = await started()
+    a, b = Member(bench, "a"), Member(bench, "b")
+    for _ in range(3):
+        a.heartbeat(is_slow=True)
+    assert (len(a.assigned.active), a.held) == (3, NO_TASKS)
+    for _ in range(3):
+        bench.time.pass_ms(1_000)
+        b.heartbeat()
+        a.heartbeat(is_slow=True)
+    assert (len(a.assigned.active), b.held) == (2, NO_TASKS)
+    a.held = a.assigned
+    a.heartbeat()
+    b.heartbeat()
+    assert len(b.held.active) == 1
+
+
 async def test_a_lost_answer_with_tasks_is_repeated() -> None:
     bench = await started()
     a, b = await pair(bench)
