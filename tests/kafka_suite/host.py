@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.kafka_suite import rack_assignor
+from tests.kafka_suite import listener_principals, rack_assignor
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, ClusterNode
 from tests.support.node import NodeFailed
 from tests.support.ports import free_ports
@@ -115,8 +115,11 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
         extra["listeners"] = "CONTROLLER://localhost:0"
     if "listeners" in extra:
         extra["listeners"] = _with_ports(extra["listeners"], node)
-    if extra.get("group.consumer.assignors") == rack_assignor.JAVA_CLASS:
+    if rack_assignor.JAVA_CLASS in extra.values():
         node.module = rack_assignor.__name__
+    if extra.get("principal.builder.class") == listener_principals.JAVA_CLASS:
+        del extra["principal.builder.class"]
+        node.module = listener_principals.__name__
     node.extra = extra
     node.flags = [f"--insecure-ignore={key}" for key in ONLY_SHOWN]
 

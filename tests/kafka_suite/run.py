@@ -25,7 +25,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from tests.kafka_suite import jars, table
-from tests.kafka_suite.selections import SELECTIONS, STREAMS_PACKAGE, selected
+from tests.kafka_suite.selections import SELECTIONS, STREAMS_PACKAGES, selected
 from tests.support.node import ROOT
 
 CLASS_DEADLINE_S = 1800
@@ -77,7 +77,7 @@ class Suite:
         command = ["java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
         command += [f"-Djunit.jupiter.execution.timeout.default={TEST_DEADLINE_S}s"]
         command += ["-Djunit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD"]
-        command += self._of_streams if class_name.startswith(STREAMS_PACKAGE) else ["-cp", self.class_path]
+        command += self._of_streams if class_name.startswith(STREAMS_PACKAGES) else ["-cp", self.class_path]
         command += ["org.junit.platform.console.ConsoleLauncher", "execute", f"--select-class={class_name}"]
         command += [f"--reports-dir={reports}", "--details=testfeed", "--disable-banner", "--disable-ansi-colors"]
         command += [f"--include-methodname=.*#{re.escape(prefix)}.*", *self._left_out()]
@@ -110,7 +110,7 @@ def read_report(path: Path) -> dict[table.Test, tuple[str, str]]:
         # The harness offers a test with the nodes apart and again with combined ones; which comes first is chance.
         apart = [case for case in cases if COMBINED not in case.findtext("system-out", "")] or cases
         for number, case in enumerate(sorted(apart, key=_number), 1):
-            parameters = "" if class_name.startswith(STREAMS_PACKAGE) else _parameters(case)  # All have one protocol.
+            parameters = "" if class_name.startswith(STREAMS_PACKAGES) else _parameters(case)  # All have one protocol.
             which = parameters or (str(number) if len(apart) > 1 else "")
             found[class_name, f"{method}[{which}]" if which else method] = _outcome(case)
     return found

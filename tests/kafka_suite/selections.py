@@ -1,12 +1,14 @@
 """Which of Kafka's test classes are run. Left out are those that need what no process outside the tests' JVM can give:
-a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness, an assignor
-of share groups as a Java class."""
+a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness."""
 
 from __future__ import annotations
 
 _CLIENTS = "org.apache.kafka.clients"
-STREAMS_PACKAGE = "org.apache.kafka.streams.integration"
 _TOOLS = "org.apache.kafka.tools"
+_STREAMS = "org.apache.kafka.streams.integration"
+_STREAMS_TOOL = f"{_TOOLS}.streams"
+STREAMS_PACKAGES = (_STREAMS, _STREAMS_TOOL)
+"""Their tests take the cluster of Kafka Streams' harness."""
 
 
 def _classes(package: str, names: str) -> list[str]:
@@ -26,6 +28,7 @@ CLIENTS = _classes(
     admin.DescribeProducersWithBrokerIdTest admin.DescribeFeaturesTest admin.ConcurrentListOffsetsRequestTest
     admin.StaticBrokerConfigTest admin.AutoTopicCreationTest admin.ClientTelemetryTest ClientRebootstrapTest
     MetadataVersionIntegrationTest consumer.PlaintextConsumerTest consumer.ShareConsumerTest
+    consumer.ShareConsumerRackAwareTest
     """,
 )
 SERVER = _classes(
@@ -64,17 +67,24 @@ CORE = _classes(
     server.DynamicConfigChangeTest server.EdgeCaseRequestTest server.ApiVersionsResponseIntegrationTest
     server.AddPartitionsToTxnRequestServerTest server.ControllerMutationQuotaTest
     server.DelegationTokenRequestsOnPlainTextTest server.AlterUserScramCredentialsRequestTest
-    server.DescribeUserScramCredentialsRequestTest network.DynamicConnectionQuotaTest
+    server.DescribeUserScramCredentialsRequestTest network.DynamicConnectionQuotaTest api.AuthorizerIntegrationTest
     """,
 )
 STREAMS = _classes(
-    STREAMS_PACKAGE,
+    _STREAMS,
     """
     RebalanceProtocolMigrationIntegrationTest InternalTopicIntegrationTest IQv2EndpointToPartitionsIntegrationTest
     StandbyTaskCreationIntegrationTest HandlingSourceTopicDeletionIntegrationTest
     JoinWithIncompleteMetadataIntegrationTest StreamsUncaughtExceptionHandlerIntegrationTest
     KStreamRepartitionIntegrationTest RestoreIntegrationTest EosIntegrationTest SmokeTestDriverIntegrationTest
     IQv2IntegrationTest IQv2VersionedStoreIntegrationTest MetricsIntegrationTest RocksDBMetricsIntegrationTest
+    IQv2StoreIntegrationTest KafkaStreamsTelemetryIntegrationTest
+    """,
+) + _classes(
+    _STREAMS_TOOL,
+    """
+    ListStreamsGroupTest DescribeStreamsGroupTest DeleteStreamsGroupTest DeleteStreamsGroupOffsetTest
+    ResetStreamsGroupOffsetTest
     """,
 )
 """Of these only the cases with group.protocol=streams are run."""

@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.Writer;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -43,10 +44,10 @@ public final class ExternalCluster {
                 listener -> Integer.parseInt(listener.substring(listener.lastIndexOf(':') + 1))));
         }
 
-        /** Of the listener that is not the controller's, if there is one. */
+        /** Of a listener that is not the controller's, if there is one. On CLIENT a test may have taken all rights. */
         public int port() {
             return ports().entrySet().stream()
-                .min(Map.Entry.comparingByKey((a, b) -> Boolean.compare(a.equals("CONTROLLER"), b.equals("CONTROLLER"))))
+                .min(Map.Entry.comparingByKey(Comparator.comparing(List.of("CLIENT", "CONTROLLER")::indexOf)))
                 .orElseThrow().getValue();
         }
 

@@ -46,9 +46,13 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.acl.AclBinding;
+import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.internals.Topic;
+import org.apache.kafka.common.message.CreateAclsRequestData;
+import org.apache.kafka.common.message.DeleteAclsRequestData;
 import org.apache.kafka.common.message.DescribeConfigsRequestData;
 import org.apache.kafka.common.message.DescribeConfigsResponseData;
 import org.apache.kafka.common.message.DescribeProducersRequestData;
@@ -59,12 +63,17 @@ import org.apache.kafka.common.metrics.KafkaMetric;
 import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.protocol.ApiKeys;
+import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.record.internal.FileRecords;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.ApiError;
 import org.apache.kafka.common.requests.ApiVersionsRequest;
 import org.apache.kafka.common.requests.ApiVersionsResponse;
+import org.apache.kafka.common.requests.CreateAclsRequest;
+import org.apache.kafka.common.requests.CreateAclsResponse;
+import org.apache.kafka.common.requests.DeleteAclsRequest;
+import org.apache.kafka.common.requests.DeleteAclsResponse;
 import org.apache.kafka.common.requests.DescribeAclsRequest;
 import org.apache.kafka.common.requests.DescribeAclsResponse;
 import org.apache.kafka.common.requests.DescribeConfigsRequest;
@@ -92,6 +101,8 @@ import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.raft.LogOffsetMetadata;
 import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.IntegrationTestUtils;
+import org.apache.kafka.server.authorizer.AclCreateResult;
+import org.apache.kafka.server.authorizer.AclDeleteResult;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.config.QuotaConfig;
 import org.apache.kafka.server.metrics.KafkaYammerMetrics;
@@ -213,11 +224,33 @@ public final class StandIns {
     private static Option<Plugin<?>> authorizer(ExternalCluster.Node node) {
         if (!node.properties().containsKey("authorizer.class.name"))
             return Option.empty();
-        Authorizer authorizer = standIn(Authorizer.class, Map.of("acls", call -> {
-            DescribeAclsResponse response = ask(node, new DescribeAclsRequest.Builder(call.getArgument(0)).build());
-            return DescribeAclsResponse.aclBindings(response.acls());
-        }));
+        Authorizer authorizer = standIn(Authorizer.class, Map.of(
+            "acls", call -> {
+                DescribeAclsResponse response = ask(node, new DescribeAclsRequest.Builder(call.getArgument(0)).build());
+                return DescribeAclsResponse.aclBindings(response.acls());
+            },
+            "createAcls", call -> createAcls(node, call.getArgument(1)),
+            "deleteAcls", call -> deleteAcls(node, call.getArgument(1))));
         return Option.apply(standIn(Plugin.class, Map.of("get", call -> authorizer)));
+    }
+
+    private static List<CompletableFuture<AclCreateResult>> createAcls(ExternalCluster.Node node, List<AclBinding> acls) {
+        var wanted = new CreateAclsRequestData().setCreations(acls.stream().map(CreateAclsRequest::aclCreation).toList());
+        CreateAclsResponse response = ask(node, new CreateAclsRequest.Builder(wanted).build());
+        return response.results().stream()
+            .map(each -> new AclCreateResult(Errors.forCode(each.errorCode()).exception()))
+            .map(CompletableFuture::completedFuture).toList();
+    }
+
+    private static List<CompletableFuture<AclDeleteResult>> deleteAcls(
+            ExternalCluster.Node node, List<AclBindingFilter> filters) {
+        var wanted = new DeleteAclsRequestData()
+            .setFilters(filters.stream().map(DeleteAclsRequest::deleteAclsFilter).toList());
+        DeleteAclsResponse response = ask(node, new DeleteAclsRequest.Builder(wanted).build());
+        return response.filterResults().stream()
+            .map(each -> new AclDeleteResult(each.matchingAcls().stream()
+                .map(acl -> new AclDeleteResult.AclBindingDeleteResult(DeleteAclsResponse.aclBinding(acl))).toList()))
+            .map(CompletableFuture::completedFuture).toList();
     }
 
     private static Optional<GroupConfig> groupConfig(ExternalCluster.Node node, String group) {
