@@ -37,6 +37,9 @@ COUNTED: Final = {
     "offsets_committed": "offsets committed",
     "generations": "generations",
     "topics_deleted": "topics deleted",
+    "deliveries": "deliveries",
+    "dead_letters": "dead letters",
+    "fenced_writes": "fenced writes",
 }
 """The fields of a line that are numbers, and what they are called in `Result.counts`."""
 Line = dict[str, Any]

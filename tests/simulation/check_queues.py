@@ -5,16 +5,20 @@ The check listens at the leaders, because the answer with a delivery may never r
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
+from broker.coordinator.share_state.values import StateResult
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.sharing.acquiring import Taker
+from broker.sharing.in_flight import Change
 from broker.sharing.manager import SharePartitionManager
+from broker.sharing.runs import AVAILABLE, Run
 from broker.sharing.sessions import ShareSession
 from broker.sharing.share_partition import Delivery, SharePartition
+from protocol.errors import ErrorCode
 from tests.simulation.check import Check
 from tests.simulation.check_records import final_records, records_at_leaders
 from tests.simulation.machine import Machine
@@ -31,15 +35,24 @@ class QueueCheck(Check):
     @contextmanager
     def listening(self) -> Iterator[None]:
         history, loop = self.world.queue_history, self.world.loop
-        acquire, close_session = SharePartition.acquire, SharePartitionManager.close_session
+        acquire, on_write = SharePartition.acquire, SharePartition._on_write
+        close_session = SharePartitionManager.close_session
 
         def acquiring(partition: SharePartition, taker: Taker, *arguments: Any, **options: Any) -> Delivery | None:
             delivery = acquire(partition, taker, *arguments, **options)
             if delivery is not None:
-                offsets = [offset for run in delivery.runs for offset in range(run.first_offset, run.last_offset + 1)]
-                broker_id, epoch = _broker_id(partition.group.manager), partition.replica.state.leader_epoch
+                offsets = _offsets(delivery.runs)
+                broker_id, epoch = _broker_id(partition.group.manager), partition._leader_epoch
                 history.handed_out(taker.member_id, broker_id, epoch, partition.key.partition, offsets, loop.now)
             return delivery
+
+        def written(partition: SharePartition, records: Any, change: Change, then: Any, result: StateResult) -> None:
+            if result.error == ErrorCode.NONE:
+                ended = _offsets(run for run in change.runs if run.state is not AVAILABLE)
+                history.end_stored(partition._leader_epoch, partition.key.partition, ended)
+            elif result.error == ErrorCode.FENCED_LEADER_EPOCH:
+                self.world.counts["fenced writes"] += 1
+            on_write(partition, records, change, then, result)
 
         def closing(manager: SharePartitionManager, session: ShareSession) -> None:
             history.session_ended(session.member_id, _broker_id(manager))
@@ -47,6 +60,7 @@ class QueueCheck(Check):
 
         with (
             patch.object(SharePartition, "acquire", acquiring),
+            patch.object(SharePartition, "_on_write", written),
             patch.object(SharePartitionManager, "close_session", closing),
         ):
             yield
@@ -70,6 +84,10 @@ class QueueCheck(Check):
         world.counts["records of queues"] = len(fates)
         world.counts["deliveries"] = sum(fate.deliveries for fate in fates.values())
         world.counts["dead letters"] = len(set_aside)
+
+
+def _offsets(runs: Iterable[Run]) -> list[int]:
+    return [offset for run in runs for offset in range(run.first_offset, run.last_offset + 1)]
 
 
 def _broker_id(manager: SharePartitionManager) -> int:

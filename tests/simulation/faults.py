@@ -20,7 +20,7 @@ from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest as AlterConfigs
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
-from tests.simulation.clients import Client
+from tests.simulation.clients import TOPIC, Client
 from tests.simulation.machine import Machine
 from tests.simulation.plan import LAST_REPLICA_FAULTS, Plan
 
@@ -36,6 +36,7 @@ WITH_DIRECTORIES: Final = ("move_directory", "move_directory")
 WITH_VOTERS: Final = ("add_voter", "add_voter", "remove_voter")
 WITH_POWER: Final = ("power_cut", "power_cut", "power_cut_leader", "power_cut_coordinator", "power_cut_all")
 WITH_ELIGIBLE_LEADERS: Final = ("end_in_turn", "end_in_turn")
+WITH_WORKERS: Final = ("depose_unheard",) * 4
 HELP: Final = {
     "faults": ("kill", "isolate", "last_loses_power"),
     "last_loses_power": ("last_loses_power",),
@@ -43,7 +44,9 @@ HELP: Final = {
     "coordinator changes": ("kill_coordinator", "isolate_coordinator"),
 }
 """What brings about that of which there is not enough."""
-ALL: Final = (*ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *LAST_REPLICA_FAULTS)
+ALL: Final = (
+    *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
+)  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
 CALM_S_MAX: Final = 60.0
@@ -110,8 +113,8 @@ class Faults:
                 machine.start()
         loop.at(loop.now + SUPERVISE_S, self._supervise)
 
-    def _later(self, remedy: Callable[[], None], longest_s: float = 7.0) -> None:
-        self._world.loop.at(self._world.loop.now + self._rng.uniform(0.5, longest_s), remedy)
+    def _later(self, remedy: Callable[[], None], longest_s: float = 7.0, shortest_s: float = 0.5) -> None:
+        self._world.loop.at(self._world.loop.now + self._rng.uniform(shortest_s, longest_s), remedy)
 
     # Whom.
 
@@ -250,7 +253,7 @@ class Faults:
 
     # The network.
 
-    def _cut(self, pairs: list[tuple[str, str]], longest_s: float = 7.0) -> None:
+    def _cut(self, pairs: list[tuple[str, str]], longest_s: float = 7.0, shortest_s: float = 0.5) -> None:
         network = self._world.network
         for pair in pairs:
             network.cut(*pair)
@@ -259,7 +262,7 @@ class Faults:
             for pair in pairs:
                 network.mend(*pair)
 
-        self._later(mend, longest_s)
+        self._later(mend, longest_s, shortest_s)
 
     def _others(self, machine: Machine, *, with_clients: bool) -> list[str]:
         hosts = [other.host for other in self._world.machines if other is not machine]
@@ -289,6 +292,19 @@ class Faults:
         others = self._others(machine, with_clients=False)
         self._cut([pair for other in others for pair in ((machine.host, other), (other, machine.host))], 9.0)
         return str(machine)
+
+    def _depose_unheard(self) -> str | None:
+        """The leader of a queue loses the active controller for longer than its session. It still serves its workers,
+        and its writes reach the share coordinator at once or when the link is back."""
+        machine, controller = (
+            self._leader((TOPIC, self._rng.randrange(self._world.plan.partitions))),
+            self._controller(),
+        )
+        if machine is None or controller is None or len(self._world.machines) == 1:
+            return None
+        others = self._others(machine, with_clients=False) if machine is controller else [controller.host]
+        self._cut([pair for other in others for pair in ((machine.host, other), (other, machine.host))], 9.0, 5.0)
+        return f"{machine} from {len(others)}"
 
     def _partial_leader(self) -> str | None:
         """One node and the leader do not hear each other, and soon the leader is gone."""
@@ -480,4 +496,5 @@ def _kinds(plan: Plan) -> tuple[str, ...]:
         *(WITH_VOTERS if plan.is_dynamic and len(plan.controllers) > 2 else ()),
         *(WITH_POWER if plan.is_synced else ()),
         *(WITH_ELIGIBLE_LEADERS if plan.has_eligible_leaders else ()),
+        *(WITH_WORKERS if plan.workers else ()),
     )

@@ -8,8 +8,9 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from broker.coordinator.share_state.pruning import Pruning
+from broker.coordinator.share_state.share_shard import ShareShard
 from broker.coordinator.share_state.stored_state import StoredStates
-from broker.coordinator.share_state.values import StateBatch
+from broker.coordinator.share_state.values import StateBatch, Write
 from broker.sharing.dead_letters import DeadLetters
 from broker.sharing.in_flight import InFlight
 from broker.sharing.runs import ARCHIVED
@@ -62,6 +63,15 @@ def _snapshots_pruned() -> AbstractContextManager[Any]:
     return patch.object(Pruning, "_oldest_needed", lambda pruning: pruning.end_offset)
 
 
+def _deposed_leaders_write() -> AbstractContextManager[Any]:
+    right = ShareShard._write
+
+    def wrong(shard: ShareShard, key: Any, call: Write, now_ms: int) -> Any:
+        return right(shard, key, call._replace(leader_epoch=shard.states[key].leader_epoch), now_ms)
+
+    return patch.object(ShareShard, "_write", wrong)
+
+
 QUEUE_BUGS: Final = (
     Bug("locks-end-together", "the end of one lock ends all", _locks_end_together, ("reset",), changes=CHANGES),
     Bug(
@@ -79,5 +89,9 @@ QUEUE_BUGS: Final = (
     Bug(
         "snapshots-pruned", "the share coordinator deletes snapshots that it needs", _snapshots_pruned,
         ("kill_coordinator",), changes={**CHANGES, "properties": RARE_SNAPSHOTS},
+    ),
+    Bug(
+        "deposed-leaders-write", "the share coordinator takes the writes of a deposed leader", _deposed_leaders_write,
+        ("depose_unheard",), changes={**CHANGES, "calm_s": 8.0, "faults": 3},
     ),
 )  # fmt: skip

@@ -1,8 +1,11 @@
 """The history of a queue: leaders hand out records, and workers answer for them.
 
-Two rules hold at every delivery. No record goes to a second worker within the lock of the first. No record goes out
-again once a worker was told that its acceptance or rejection is recorded. A lock ends with its time, with the worker's
-session, or when the worker gives the record back. A lock binds only the leader that gave it, as in Kafka.
+Three rules hold at every delivery. No record goes to a second worker within the lock of the first. No record goes out
+again once a worker was told that its acceptance or rejection is recorded. No leader stores the end of a record that a
+later leader hands out, in either order: the later leader has read that end, or its read has fenced the write.
+
+A lock ends with its time, with the worker's session, or when the worker gives the record back. A lock binds only the
+leader that gave it, as in Kafka. A leader goes by the epoch in which it read the state.
 """
 
 from __future__ import annotations
@@ -41,6 +44,8 @@ class Fate:
     """The workers whose release has had no answer. It may take effect at any time."""
     finished_in: int | None = None
     """The leader epoch in which its acceptance or rejection was confirmed."""
+    stored_in: int | None = None
+    """The first leader epoch in which the share coordinator took its end."""
 
 
 class QueueHistory:
@@ -67,6 +72,19 @@ class QueueHistory:
             fate.deliveries += 1
             fate.locks[leader_epoch] = lock = Lock(worker, leader_epoch, now_s, now_s + self._lock_s)
             held.append(lock)
+            self._check_fencing(partition, offset)
+
+    def end_stored(self, leader_epoch: int, partition: int, offsets: Iterable[int]) -> None:
+        """The share coordinator has told a leader that these records are finished, or on their way to be set aside."""
+        for offset in offsets:
+            fate = self.fates.setdefault((partition, offset), Fate())
+            fate.stored_in = leader_epoch if fate.stored_in is None else min(fate.stored_in, leader_epoch)
+            self._check_fencing(partition, offset)
+
+    def _check_fencing(self, partition: int, offset: int) -> None:
+        fate = self.fates[partition, offset]
+        if fate.stored_in is not None and (last := max(fate.locks, default=-1)) > fate.stored_in:
+            self._violation(f"epoch {last} hands out offset {offset} of {partition}, which epoch {fate.stored_in} ends")
 
     def session_ended(self, worker: str, broker_id: int) -> None:
         for lock in self._held.pop((worker, broker_id), ()):

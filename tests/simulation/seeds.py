@@ -68,10 +68,11 @@ CAUGHT_BY: Final = {
     "owners-not-awaited": 5,
     "old-members-commit": 14,
     "locks-end-together": 1,
-    "holes-count-as-done": 1,
+    "holes-count-as-done": 2,
     "dead-letters-dropped": 1,
     "updates-forgotten": 1,
-    "snapshots-pruned": 2,
+    "snapshots-pruned": 4,
+    "deposed-leaders-write": 2,
 }
 """For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
 one: `python -m tests.simulation.search` tells to which."""

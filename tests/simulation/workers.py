@@ -1,7 +1,8 @@
 """Members of a share group (KIP-932). They accept most records, give some back, and reject a few.
 
-Now and then a worker renews its locks, sleeps longer than they last, loses its connection, or leaves the group. When
-it is asked to stop, it works until the group has no lag.
+Now and then a worker renews its locks, sleeps longer than they last, loses its connection, or leaves the group. It also
+asks for the leader again without cause, and some workers give a request up early. So one worker can be with a new
+leader while another is still with the old one. When a worker is asked to stop, it works until the group has no lag.
 """
 
 from __future__ import annotations
@@ -47,8 +48,8 @@ QUEUE_PROPERTIES: Final = {
     "log.retention.ms": "-1",
 }
 GROUP_RESOURCE: Final = 32
-RENEWS, SLEEPS, DISCONNECTS, LEAVES = 0.05, 0.03, 0.02, 0.03
-"""The chances, at each delivery or heartbeat."""
+RENEWS, SLEEPS, DISCONNECTS, LEAVES, REFRESHES = 0.05, 0.03, 0.02, 0.03, 0.2
+"""The chances, at each delivery, heartbeat or fetch."""
 _VERDICTS: Final = (Verdict.ACCEPT, Verdict.RELEASE, Verdict.REJECT)
 _WEIGHTS: Final = (85, 12, 3)
 
@@ -71,6 +72,7 @@ class Worker(GroupClient):
         self, *arguments: Any, history: QueueHistory, register: Register, partitions: int, **options: Any
     ) -> None:
         super().__init__(*arguments, **options)
+        self.request_timeout_s = self.rng.choice((2.0, self.request_timeout_s))
         self._history = history
         self._register = register
         self._partitions = partitions
@@ -125,6 +127,8 @@ class Worker(GroupClient):
     # ---- the records
 
     async def _work(self, partition: int) -> None:
+        if self.rng.random() < REFRESHES:
+            self.forget(partition)
         leader = await self._leader(partition)
         offsets = [] if leader is None else await self._acquire(leader[0], partition)
         if leader is None or not offsets:
