@@ -55,6 +55,10 @@ def running_nodes(broker: str, directory: Path, count: int) -> Iterator[Mapping[
             yield cluster.nodes
 
 
+def _listed(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{count} {name}" for name, count in sorted(counts.items()))
+
+
 def main() -> int:
     parser = parser_of_kills(__doc__, 30)
     parser.add_argument("--only", default="", help=f"runs whose name contains this text: {', '.join(RUNS)}")
@@ -75,7 +79,7 @@ def main() -> int:
             say(f"data and logs are left in {directory}")
         else:
             shutil.rmtree(directory)
-        drawn = ", ".join(f"{count} {what}" for what, count in sorted(faults.counts.items()))
+        drawn = f"{_listed(faults.counts)}; the nodes were {_listed(faults.roles_hit)}"
         spent_s = time.monotonic() - began
         say(f"{name}: {faults.kills} kills ({drawn}) in {spent_s:.0f} s, {faults.seen} records as they must be")
     return 0

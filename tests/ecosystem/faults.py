@@ -10,12 +10,13 @@ from __future__ import annotations
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from confluent_kafka.admin import AdminClient
 
+from broker.coordinator.share_state.values import SharePartitionKey
 from protocol.coordinator.partitioning import (
     GROUP_METADATA_TOPIC,
     SHARE_STATE_TOPIC,
@@ -23,6 +24,7 @@ from protocol.coordinator.partitioning import (
     partition_for,
 )
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support import wire
 from tests.support.files_check import assert_sound
 from tests.support.librdkafka import cluster_of
@@ -53,8 +55,15 @@ class Process(Protocol):
         ...
 
 
+class Victim(NamedTuple):
+    target: Process | Node
+    kind: str
+    name: str
+
+
 class Faults:
-    """`results` counts what the application has committed so far; `group` is the group of its consumers."""
+    """`results` counts what the application has committed so far; `group` is the group of its consumers. `queue` names
+    the topic of a share group."""
 
     def __init__(
         self,
@@ -64,9 +73,8 @@ class Faults:
         results: Callable[[], int],
         draw: random.Random,
         *,
-        is_queue: bool = False,
+        queue: str | None = None,
     ) -> None:
-        other, topic = ("share", SHARE_STATE_TOPIC) if is_queue else ("transaction", TRANSACTION_STATE_TOPIC)
         self._nodes = nodes
         self._programs = programs
         self._group = group
@@ -76,12 +84,18 @@ class Faults:
         self.counts: Counter[str] = Counter()
         self.seen = 0
         """The last number of results."""
-        self._kinds: Mapping[str, Callable[[], int]] = {
-            "partition leader": self._partition_leader,
-            "group coordinator": lambda: self._coordinator(GROUP_METADATA_TOPIC, self._group),
-            f"{other} coordinator": lambda: self._leader(topic),
+        self.roles_hit: Counter[str] = Counter()
+        """How often a killed node had each role."""
+        self._turns: list[str] = []
+        self._roles: dict[str, Callable[[], list[int]]] = {
+            "partition leader": lambda: self._leaders(queue),
+            "group coordinator": lambda: self._coordinators(GROUP_METADATA_TOPIC, [group]),
             "active controller": self._controller,
         }
+        if queue is None:
+            self._roles["transaction coordinator"] = lambda: self._leaders(TRANSACTION_STATE_TOPIC)
+        else:
+            self._roles["share coordinator"] = lambda: self._share_coordinators(queue)
 
     @property
     def kills(self) -> int:
@@ -90,20 +104,20 @@ class Faults:
     def round(self) -> str:
         """Kills, waits, and starts again; returns what it did."""
         victims = self._victims()
-        for what, victim in victims:
-            victim.kill()
-            self.counts[what] += 1
+        killed = [victim.target for victim in victims]
+        for victim in victims:
+            victim.target.kill()
+            self.counts[victim.kind] += 1
         time.sleep(self._draw.choice((0.0, self._draw.uniform(0, GAP_MAX_S))))
-        said = " and ".join(what for what, _ in victims)
-        if self._draw.random() < 0.5 and self._is_served_without([victim for _, victim in victims]):
+        said = " and ".join(victim.name for victim in victims)
+        if self._draw.random() < 0.5 and self._is_served_without(killed):
             self.until_more()
             said += ", the others went on"
-        killed = [victim for _, victim in victims]
         for node in self._nodes.values():
             if node in killed:
                 assert_sound(node.data)
-        for victim in killed:
-            victim.start()
+        for target in killed:
+            target.start()
         if self._draw.random() < 0.7:
             self.until_more()
             said += ", all went on"
@@ -112,12 +126,11 @@ class Faults:
     def begin_anew(self, check: Callable[[], object]) -> None:
         """Kills all processes and a node. They must come to what `check` wants to see without the node, if there are
         others, and again when it is back."""
-        what = self._draw.choice(list(self._kinds))
-        node = self._nodes[self._kinds[what]()]
+        node = self._nodes[self._next_node()[0]]
         for program in self._programs:
             program.kill()
         node.kill()
-        self.counts.update({"process": len(self._programs), what: 1})
+        self.counts.update({"process": len(self._programs), "node": 1})
         for program in self._programs:
             program.start()
         if self._is_served_without([node]):
@@ -146,35 +159,48 @@ class Faults:
         """A cluster of one node stands still without it."""
         return len(self._nodes) > 1 or all(each not in victims for each in self._nodes.values())
 
-    def _victims(self) -> list[tuple[str, Process | Node]]:
+    def _victims(self) -> list[Victim]:
         kind = self._draw.choice(("process", "node", "node", "both")) if self.kills else "both"
-        victims: list[tuple[str, Process | Node]] = []
+        victims = []
         if kind != "node":
-            victims.append(("process", self._draw.choice(self._programs)))
+            number = self._draw.randrange(len(self._programs))
+            victims.append(Victim(self._programs[number], "process", f"process {number}"))
         if kind != "process":
-            what = self._draw.choice(list(self._kinds))
-            victims.append((what, self._nodes[self._kinds[what]()]))
+            node_id, roles = self._next_node()
+            victims.append(Victim(self._nodes[node_id], "node", f"node {node_id} ({', '.join(roles) or 'no role'})"))
         return victims
 
-    def _partition_leader(self) -> int:
-        return self._leader(self._draw.choice(sorted(cluster_of(self._admin).topics)))
+    def _next_node(self) -> tuple[int, list[str]]:
+        """Returns the next node to kill, and all its roles. Each role has its turn before any has a second one."""
+        self._turns = self._turns or self._draw.sample(list(self._roles), len(self._roles))
+        holders = {role: [each for each in find() if each in self._nodes] for role, find in self._roles.items()}
+        node_id = self._draw.choice(holders[self._turns.pop()] or list(self._nodes))
+        roles = [role for role, node_ids in holders.items() if node_id in node_ids]
+        self.roles_hit.update(roles)
+        return node_id, roles
 
-    def _leader(self, topic: str) -> int:
-        """Of any partition; any node if there is none."""
-        partitions = cluster_of(self._admin, topic).topics[topic].partitions
-        leader = self._draw.choice([each.leader for each in partitions.values()] or [-1])
-        return leader if leader in self._nodes else self._draw.choice(list(self._nodes))
+    def _leaders(self, topic: str | None = None) -> list[int]:
+        """Returns the leader of each partition of a topic, or of all topics."""
+        topics = cluster_of(self._admin).topics
+        found = [each.partitions for name, each in sorted(topics.items()) if topic in (None, name)]
+        return [partitions[number].leader for partitions in found for number in sorted(partitions)]
 
-    def _coordinator(self, topic: str, key: str) -> int:
-        partitions = cluster_of(self._admin, topic).topics[topic].partitions
-        leader = partitions[partition_for(key, len(partitions))].leader
-        return leader if leader in self._nodes else self._draw.choice(list(self._nodes))
+    def _coordinators(self, topic: str, keys: Iterable[str]) -> list[int]:
+        leaders = self._leaders(topic)
+        return [leaders[partition_for(key, len(leaders))] for key in keys] if leaders else []
 
-    def _controller(self) -> int:
+    def _share_coordinators(self, queue: str) -> list[int]:
+        request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name=queue)])
+        (topic,) = wire.ask(self._any_address(), request, 12, MetadataResponse).topics
+        keys = [SharePartitionKey(self._group, topic.topic_id, each.partition_index) for each in topic.partitions]
+        return self._coordinators(SHARE_STATE_TOPIC, map(str, keys))
+
+    def _controller(self) -> list[int]:
         topic = DescribeQuorumRequest.TopicData(
             topic_name="__cluster_metadata", partitions=[DescribeQuorumRequest.PartitionData(partition_index=0)]
         )
-        node = self._draw.choice(list(self._nodes.values()))
-        answer = wire.ask(node.bootstrap, DescribeQuorumRequest(topics=[topic]), 0, DescribeQuorumResponse)
-        leader = answer.topics[0].partitions[0].leader_id
-        return leader if leader in self._nodes else self._draw.choice(list(self._nodes))
+        answer = wire.ask(self._any_address(), DescribeQuorumRequest(topics=[topic]), 0, DescribeQuorumResponse)
+        return [answer.topics[0].partitions[0].leader_id]
+
+    def _any_address(self) -> str:
+        return self._draw.choice(list(self._nodes.values())).bootstrap

@@ -170,7 +170,7 @@ def working_queue(directory: Path, bootstrap: str) -> Iterator[Queue]:
 
 def run(directory: Path, nodes: Mapping[int, Node], *, kills: int, seed: int, say: Callable[[str], None]) -> Faults:
     with working_queue(directory, ",".join(each.bootstrap for each in nodes.values())) as queue:
-        faults = Faults(nodes, queue.workers, GROUP, queue.count, random.Random(seed), is_queue=True)
+        faults = Faults(nodes, queue.workers, GROUP, queue.count, random.Random(seed), queue=TOPIC)
         faults.until_more()
         while faults.kills < kills:
             began = time.monotonic()
