@@ -51,10 +51,9 @@ class LogBatch(NamedTuple):
 
 def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
     """Returns the first offset that can be acquired, or None at the limit on locks."""
-    if runs.counts[AVAILABLE]:
-        for run in runs.items:
-            if run.is_free:
-                return run.first_offset
+    for run in runs.available:
+        if run.is_free:
+            return run.first_offset
     return runs.end_offset if runs.end_offset - runs.start_offset < settings.max_record_locks else None
 
 
@@ -62,22 +61,21 @@ def wanted(runs: Runs, max_records: int, settings: ShareSettings) -> Wanted:
     """Returns the offsets that a fetch would acquire from an endless log. `next_offset` must have found one."""
     room = settings.max_record_locks - (runs.end_offset - runs.start_offset)
     count = left = min(max_records, room) if room > 0 else max_records
-    free = runs.free()
-    first_offset = free[0].first_offset if free else runs.end_offset
-    for run in free:
+    first_offset = last_offset = runs.end_offset
+    for run in runs.free():
+        first_offset, last_offset = min(first_offset, run.first_offset), run.last_offset
         if run.size >= left:
             return Wanted(first_offset, run.batch[-1] if run.delivery_count else run.first_offset + left - 1, count)
         left -= run.size
-    return Wanted(first_offset, runs.end_offset + left - 1 if room > 0 else free[-1].last_offset, count)
+    return Wanted(first_offset, runs.end_offset + left - 1 if room > 0 else last_offset, count)
 
 
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
     """Archives offsets that have nothing to deliver, because of compaction or an aborted transaction.
 
     The share coordinator need not hear of them: the next leader finds the same in its log."""
-    for run in runs.between(first_offset, last_offset):
-        if run.is_free:
-            runs.set_state(runs.part(run, first_offset, last_offset), ARCHIVED)
+    for run in runs.free_between(first_offset, last_offset):
+        runs.set_state(runs.part(run, first_offset, last_offset), ARCHIVED)
     runs.extend(last_offset + 1, ARCHIVED)
     runs.drop_finished()
 
@@ -117,7 +115,7 @@ def _admit(runs: Runs, batches: Sequence[LogBatch], taker: Taker) -> None:
 
 def _choose(runs: Runs, taker: Taker, asked: Wanted, last_offset: int, delivery_count_limit: int) -> list[Run]:
     throttled_count = max(_THROTTLED_COUNT_MIN, (delivery_count_limit + 1) // 2)
-    free = [run for run in runs.between(asked.first_offset, last_offset) if run.is_free]
+    free = runs.free_between(asked.first_offset, last_offset)
     chosen: list[Run] = []
     left = asked.records_count
     for _, same_batch in groupby(free, _BATCH):

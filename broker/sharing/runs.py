@@ -2,12 +2,14 @@
 
 The runs cover `start_offset` to `end_offset` without a hole. All records below are finished, and none from
 `end_offset` on was ever handed out. A run is cut only where a member treats its records differently, so the work
-depends on the number of runs and not on the number of records. Counterpart: InFlightBatch, InFlightState, RecordState.
+depends on the number of runs and not on the number of records. A fetch looks at the available runs alone, because
+thousands of finished ones gather behind one slow record. Counterpart: InFlightBatch, InFlightState, RecordState.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Iterator
 from enum import IntEnum
 from operator import attrgetter
 from typing import Final
@@ -62,12 +64,14 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
 
 class Runs:
-    __slots__ = ("counts", "end_offset", "items", "start_offset")
+    __slots__ = ("available", "counts", "end_offset", "items", "start_offset")
 
     def __init__(self, start_offset: int) -> None:
         self.start_offset = start_offset
         self.end_offset = start_offset
         self.items: list[Run] = []
+        self.available: list[Run] = []
+        """The items in the state AVAILABLE, in order."""
         self.counts = [0] * len(RecordState)
         """How many records are in each state."""
 
@@ -75,17 +79,23 @@ class Runs:
         """Adds one run up to `end_offset`, unless the runs reach that far."""
         first = self.end_offset
         if end_offset > first:
-            self.items.append(Run(first, end_offset - 1, state, delivery_count, range(first, end_offset)))
+            run = Run(first, end_offset - 1, state, delivery_count, range(first, end_offset))
+            self.items.append(run)
+            if state is AVAILABLE:
+                self.available.append(run)
             self.counts[state] += end_offset - first
             self.end_offset = end_offset
 
     def between(self, first_offset: int, last_offset: int) -> list[Run]:
         """Returns the runs that have any of these offsets."""
-        items = self.items
-        return items[bisect_left(items, first_offset, key=_LAST) : bisect_right(items, last_offset, key=_FIRST)]
+        return _between(self.items, first_offset, last_offset)
 
-    def free(self) -> list[Run]:
-        return [run for run in self.items if run.is_free] if self.counts[AVAILABLE] else []
+    def free(self) -> Iterator[Run]:
+        """Yields the runs that a member can acquire, in order."""
+        return (run for run in self.available if run.is_free)
+
+    def free_between(self, first_offset: int, last_offset: int) -> list[Run]:
+        return [run for run in _between(self.available, first_offset, last_offset) if run.is_free]
 
     def part(self, run: Run, first_offset: int, last_offset: int) -> Run:
         """Cuts off the offsets of the run that lie outside these, and returns the run of the others."""
@@ -99,7 +109,9 @@ class Runs:
         assert not run.is_changing and run.first_offset < offset <= run.last_offset
         rest = msgspec.structs.replace(run, first_offset=offset)
         run.last_offset = offset - 1
-        self.items.insert(bisect_right(self.items, offset, key=_FIRST), rest)
+        insort(self.items, rest, key=_FIRST)
+        if rest.state is AVAILABLE:
+            insort(self.available, rest, key=_FIRST)
         return rest
 
     def set_state(self, run: Run, state: RecordState) -> None:
@@ -107,6 +119,10 @@ class Runs:
             size = run.last_offset - run.first_offset + 1
             self.counts[run.state] -= size
             self.counts[state] += size
+            if run.state is AVAILABLE:
+                del self.available[bisect_left(self.available, run.first_offset, key=_FIRST)]
+            if state is AVAILABLE:
+                insort(self.available, run, key=_FIRST)
         run.state = state
 
     def drop_finished(self) -> None:
@@ -130,5 +146,10 @@ class Runs:
             self.counts[run.state] -= run.size
             gone += 1
         del self.items[:gone]
+        del self.available[: bisect_left(self.available, offset, key=_LAST)]
         self.start_offset = offset
         self.end_offset = max(self.end_offset, offset)
+
+
+def _between(runs: list[Run], first_offset: int, last_offset: int) -> list[Run]:
+    return runs[bisect_left(runs, first_offset, key=_LAST) : bisect_right(runs, last_offset, key=_FIRST)]

@@ -12,7 +12,7 @@ from broker.coordinator.share_state.values import StateBatch
 from broker.sharing import acquiring
 from broker.sharing.acquiring import LogBatch, Taker
 from broker.sharing.in_flight import ACCEPT, GAP, REJECT, RELEASE, RENEW, Change, InFlight, are_well_formed
-from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState
+from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run
 from broker.sharing.settings import ShareSettings
 from broker.sharing.views import ShareCounters
 from config.definition import offset_reset_duration_ms
@@ -197,6 +197,33 @@ def test_the_start_of_the_log_passes_a_write_under_way() -> None:
     assert queue.runs.counts == [0, 5, 0, 0, 0]
 
 
+def test_the_start_of_the_log_passes_available_records() -> None:
+    queue = Queue()
+    queue.fetch("a", 10)
+    queue.acknowledge("a", 0, 5, RELEASE, ACCEPT, RELEASE, RELEASE, ACCEPT, RELEASE)
+    queue.runs.drop_below(3)
+    assert queue.fetch("b", 2, strict=True) == [(3, 3, 2), (5, 5, 2)]
+
+
+@pytest.mark.parametrize("kinds", [(ACCEPT, REJECT), (ACCEPT, RELEASE)])
+def test_a_fetch_does_not_walk_all_runs_behind_a_slow_record(
+    monkeypatch: pytest.MonkeyPatch, kinds: tuple[int, int]
+) -> None:
+    queue, looked_at = Queue(end=2000), list[Run]()
+    queue.fetch("slow", 1, strict=True)
+    queue.fetch("a", 1000, strict=True)
+    queue.acknowledge("a", 1, 1000, *kinds * 500)
+    is_free = vars(Run)["is_free"].fget
+
+    def counted(run: Run) -> Any:
+        looked_at.append(run)
+        return is_free(run)
+
+    monkeypatch.setattr(Run, "is_free", property(counted))
+    assert len(queue.fetch("a", 1, strict=True)) == 1
+    assert 0 < len(looked_at) < 300 < len(queue.runs.items) / 3
+
+
 @pytest.mark.parametrize("seed", range(12))
 def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
     draw, queue = random.Random(seed), Queue(end=300, max_record_locks=100, delivery_count_limit=2 + seed % 5)
@@ -233,6 +260,7 @@ def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
             else:
                 ended.update(at for a, b, state, _ in queue.commit(change) if state for at in _offsets(a, b))
         runs = queue.runs
+        assert runs.available == [run for run in runs.items if run.state is AVAILABLE]
         assert ended.issuperset(range(runs.start_offset))
         assert runs.counts[ACQUIRED] == len(locks) and sum(runs.counts) == runs.end_offset - runs.start_offset < 110
         if runs.start_offset == 300:
