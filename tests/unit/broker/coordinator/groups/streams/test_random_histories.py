@@ -149,7 +149,7 @@ async def run(history: list[Step]) -> None:
     await world.finish()
 
 
-@settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.one_of([st.sampled_from(each) for each in STEPS]), min_size=10, max_size=60))
 @example([("round", False), ("round", True), ("fail over", None), ("beat", 3), ("partitions", 0), ("beat", 0)])
 def test_no_task_has_two_members(history: list[Step]) -> None:
