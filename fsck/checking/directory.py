@@ -133,8 +133,8 @@ class DirectoryCheck:
         if foreign:
             problem = f"Apache Kafka does not start with folders that are no partitions: {_some_of(foreign)}"
             self._findings.add(Kind.NOTE, self._path, problem)
-        self._compare_log_start_offsets(log_start_offsets)
         self._compare_recovery_points(recovery_points)
+        self._compare_log_start_offsets(log_start_offsets)
         self._compare_high_watermarks()
         self._compare_cleaner_offsets()
         self._findings.end_of(self._path)
@@ -201,9 +201,11 @@ class DirectoryCheck:
             self._tell_short(Kind.DAMAGE, name, offset, told, COPY_ANEW)
 
     def _compare_log_start_offsets(self, offsets: dict[TopicPartition, int]) -> None:
-        remedy = "remove that line, or the next start empties the log"
+        # A power cut takes records that were deleted before they were synced. Those that are left were deleted too.
+        remedy = "remove that line, or the next start empties the log" if self._is_clean else ""
+        kind = Kind.DAMAGE if self._is_clean else Kind.REPAIR
         for name, offset in offsets.items():
-            self._tell_short(Kind.DAMAGE, name, offset, f"by {LOG_START_OFFSET_CHECKPOINT} it begins at", remedy)
+            self._tell_short(kind, name, offset, f"by {LOG_START_OFFSET_CHECKPOINT} it begins at", remedy)
 
     def _compare_high_watermarks(self) -> None:
         offsets = self._read_offsets(REPLICATION_OFFSET_CHECKPOINT, "the node finds the offsets again")

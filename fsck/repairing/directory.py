@@ -287,7 +287,8 @@ class _Planner:
                 is_end_exact=report.is_clean,
                 start_offset=state.log_start_offset,
             )
-            if state.log_start_offset > plan.end_offset:
+            # After a mere power cut such a start is right, and without it deleted records would be back.
+            if state.log_start_offset > plan.end_offset and (kind is Kind.DAMAGE or report.is_clean):
                 state = state._replace(log_start_offset=0)
             if plan.lost and not self._is_sole(topic_partition):
                 self._leave_to_others(place)

@@ -30,6 +30,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     2000976: "a follower that cut its log was never told the high watermark, since the divergence had carried it",
     2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
     3000023: "fsck took the leader epochs of a log for damaged whose new start a crash had not let it write down",
+    3000264: "fsck took a log for damaged from which a power cut had taken records that were deleted already",
 }
 """Seeds of failures that were mended, with what was wrong."""
 

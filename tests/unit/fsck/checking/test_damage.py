@@ -317,6 +317,21 @@ def test_a_crash_may_leave_epochs_that_begin_behind_the_stored_start_of_the_log(
     assert findings_in(files) == before
 
 
+def test_a_power_cut_may_take_records_that_were_deleted_before_they_were_synced() -> None:
+    files = killed(recovery_segment=2)
+    replace(LOG_STARTS, encode_offsets({ORDERS: END + 3}))(files)
+    assert found_in(files) == [Found(REPAIR, "orders-0", None, END)]
+    assert start_and_stop(files) == []
+    assert {each.kind for each in findings_in(files)} <= {Kind.NOTE}
+
+
+def test_a_log_start_behind_the_end_does_not_hide_that_synced_records_are_gone() -> None:
+    files = killed(recovery_segment=2)
+    for name in (RECOVERY_POINTS, LOG_STARTS):
+        replace(name, encode_offsets({ORDERS: 200}))(files)
+    assert found_in(files) == [Found(DAMAGE, "orders-0", None, END)]
+
+
 # what the findings promise
 
 

@@ -11,7 +11,7 @@ import pytest
 from fsck.checking.findings import Kind
 from fsck.repairing.archive import Archive
 from fsck.repairing.directory import Cluster, run_repair
-from storage.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT, decode_offsets
+from storage.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT, decode_offsets, encode_offsets
 from tests.support.archives import unpack
 from tests.support.memory_files import Crash, MemoryFiles
 from tests.unit.fsck.checking.test_damage import (
@@ -19,6 +19,7 @@ from tests.unit.fsck.checking.test_damage import (
     CASES,
     FIRST,
     LAST,
+    LOG_STARTS,
     SECOND,
     THIRD,
     UNCLEAN_CASES,
@@ -68,6 +69,16 @@ def test_what_is_not_damaged_stays(case: Case, left: Callable[[], MemoryFiles]) 
     repair(files, cluster=ALONE)
     assert is_sound(files)
     assert missing(whole, records_in(files)) == expected
+
+
+@pytest.mark.parametrize("cluster", [ALONE, Cluster(node_id=1, others={ORDERS: [2]})], ids=["alone", "replicated"])
+def test_a_repair_after_a_power_cut_brings_no_deleted_records_back(cluster: Cluster) -> None:
+    files = crashed()
+    replace(LOG_STARTS, encode_offsets({ORDERS: 200}))(files)
+    repair(files, cluster=cluster)
+    assert is_sound(files)
+    log = open_directories(files).logs[ORDERS]
+    assert (log.log_start_offset, log.log_end_offset) == (200, 200)
 
 
 def rename(old: str, new: str) -> Callable[[MemoryFiles], object]:
