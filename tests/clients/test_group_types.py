@@ -81,7 +81,11 @@ def test_a_queue_shows_which_records_are_with_whom(node: BarnabasNode, run: Comm
 
     assert value("inflightmessagecount", group="workers") == [4]
     assert value("share_group_count", state="Stable") == value("group_count", protocol="share") == [1]
+    (shards,) = value("share_coordinator_metrics_num_partitions", state="active")
+    (writes,) = value("share_coordinator_metrics_write_total")
+    assert shards > 0 and writes > 0
     worker.close()
+    wait_until(lambda: value("share_coordinator_metrics_write_total") == [writes + 1], "its records are written back")
     assert value("share_group_lag", group="workers", topic="jobs") == [4], "also without members"
 
 

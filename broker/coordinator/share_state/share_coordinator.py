@@ -12,7 +12,14 @@ from broker.coordinator.runtime.shard import ShardTimers
 from broker.coordinator.runtime.surroundings import RuntimeSettings
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.coordinator.share_state.settings import ShareStateSettings
-from broker.coordinator.share_state.values import Call, SharePartitionKey, StateResult, refusal, state_partition_for
+from broker.coordinator.share_state.values import (
+    Call,
+    SharePartitionKey,
+    StateResult,
+    Write,
+    refusal,
+    state_partition_for,
+)
 from broker.environment.environment import Clock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
@@ -34,6 +41,8 @@ class ShareCoordinator(Coordinator["ShareShard"]):
         clock: Clock,
         image: Callable[[], MetadataImage],
     ) -> None:
+        self.writes_count = 0
+        """The writes of leaders, refused ones too, for the metrics page."""
         self._settings = settings
         self._writer = writer
         self._image = image
@@ -69,6 +78,7 @@ class ShareCoordinator(Coordinator["ShareShard"]):
         if self._partitions is None:
             give(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
+        self.writes_count += isinstance(call, Write)
         self.runtime.perform(
             state_partition_for(key, self._partitions),
             "share-state",

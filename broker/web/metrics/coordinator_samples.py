@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from broker.coordinator.groups.classic.classic_group import GroupState
 from broker.coordinator.groups.counters import GroupCounters
@@ -21,6 +21,8 @@ from broker.web.metrics.recent import EarlierPages
 from broker.web.metrics.share_samples import share_samples, stored_states
 
 if TYPE_CHECKING:
+    from broker.coordinator.runtime.coordinator import Coordinator
+    from broker.coordinator.share_state.share_coordinator import ShareCoordinator
     from broker.node.node import Node
 
 _STATES: Final = {
@@ -29,6 +31,7 @@ _STATES: Final = {
     GroupKind.STREAMS: ("Empty", "Assigning", "Reconciling", "Stable", "Dead", "NotReady"),
 }
 _COORDINATOR: Final = "kafka_server_group_coordinator_metrics_"
+_SHARE_COORDINATOR: Final = "kafka_server_share_coordinator_metrics_"
 _GROUP_SUMS: Final = ("kafka_consumergroup_current_offset_sum", "kafka_consumergroup_lag_sum")
 _OFFSET_LABELS: Final = ("consumergroup", "topic")
 
@@ -55,10 +58,9 @@ async def group_samples(
         samples.add(f"{_COORDINATOR}group_count", states[kind].total(), kind.value)
         for name in names:
             samples.add(f"{_COORDINATOR}{kind.value}_group_count", states[kind][name], name)
-    loaded = Counter(map(coordinator.runtime.state, coordinator.runtime.partitions()))
-    for stage in (ShardState.LOADING, ShardState.ACTIVE, ShardState.FAILED):
-        samples.add(f"{_COORDINATOR}num_partitions", loaded[stage], stage.value)
+    _shard_samples(_COORDINATOR, coordinator, samples)
     _counter_samples(coordinator.counters, samples, earlier)
+    _share_coordinator_samples(node.broker.share_coordinator, samples, earlier)
     ends = await _ends_elsewhere(node, slices, shards, end_offsets)
     await share_samples(node, samples, slices, ends)
     columns = samples.columns(["kafka_consumergroup_current_offset"]), samples.columns(["kafka_consumergroup_lag"])
@@ -70,6 +72,18 @@ async def group_samples(
                 for name, value in zip(_GROUP_SUMS, sums, strict=True):
                     if value is not None:
                         samples.add(name, value, group_id, topic)
+
+
+def _shard_samples(prefix: str, coordinator: Coordinator[Any], samples: Samples) -> None:
+    loaded = Counter(map(coordinator.runtime.state, coordinator.runtime.partitions()))
+    for stage in (ShardState.LOADING, ShardState.ACTIVE, ShardState.FAILED):
+        samples.add(f"{prefix}num_partitions", loaded[stage], stage.value)
+
+
+def _share_coordinator_samples(coordinator: ShareCoordinator, samples: Samples, earlier: EarlierPages) -> None:
+    _shard_samples(_SHARE_COORDINATOR, coordinator, samples)
+    samples.add(f"{_SHARE_COORDINATOR}write_total", coordinator.writes_count)
+    samples.add(f"{_SHARE_COORDINATOR}write_rate", earlier.rate("share_write", coordinator.writes_count))
 
 
 def _counter_samples(counters: GroupCounters, samples: Samples, earlier: EarlierPages) -> None:

@@ -414,6 +414,12 @@ kafka_server_sharesessioncache_sharesessionscount | gauge | | ShareSessionCache 
     Share sessions: one for each member that fetches from this node.
 kafka_server_sharesessioncache_sharesessionevictions_total | counter | | ShareSessionCache ShareSessionEvictionsPerSec
     Share sessions that ended because their connection was lost.
+kafka_server_share_coordinator_metrics_num_partitions | gauge | state | share-coordinator-metrics num-partitions
+    Partitions of __share_group_state that this node leads, by state: loading, active or failed.
+kafka_server_share_coordinator_metrics_write_total | counter | | share-coordinator-metrics write-total
+    Writes of the state of share partitions that this node's share coordinator was asked for.
+kafka_server_share_coordinator_metrics_write_rate | gauge | | share-coordinator-metrics write-rate
+    Writes of the state of share partitions that this node's share coordinator was asked for, a second.
 barnabas_share_deliveries_total | counter | | Barnabas
     Records handed out to members of share groups. Each delivery of a record counts.
 barnabas_share_lock_timeouts_total | counter | | Barnabas

@@ -12,11 +12,11 @@ rules:
     name: kafka_server_Request_$1
   - pattern: "kafka.server<type=client-metrics><>(.+):"
     name: kafka_server_client_metrics_$1
-  - pattern: "kafka.server<type=group-coordinator-metrics, (.+)=(.+)><>(.+):"
-    name: kafka_server_group_coordinator_metrics_$3
-    labels: {"$1": "$2"}
-  - pattern: "kafka.server<type=group-coordinator-metrics><>(.+):"
-    name: kafka_server_group_coordinator_metrics_$1
+  - pattern: "kafka.server<type=(group|share)-coordinator-metrics, (.+)=(.+)><>(.+):"
+    name: kafka_server_$1_coordinator_metrics_$4
+    labels: {"$2": "$3"}
+  - pattern: "kafka.server<type=(group|share)-coordinator-metrics><>(.+):"
+    name: kafka_server_$1_coordinator_metrics_$2
   - pattern: kafka.server<type=(.+), clientSoftwareName=(.+), clientSoftwareVersion=(.+), listener=(.+), networkProcessor=(.+)><>connections
     name: kafka_server_$1_connections_software
     labels: {clientSoftwareName: "$2", clientSoftwareVersion: "$3", listener: "$4", networkProcessor: "$5"}

@@ -212,6 +212,7 @@ def _is_of_reporter(name: str) -> bool:
     sensors = r"kafka_server_(socket_server|raft_channel)_metrics_(connection_creation|connection_close|connections"
     sensors += r"|incoming_byte|outgoing_byte|request|response"
     sensors += r"|(successful|failed)_(re)?authentication(_no_reauth)?)"
+    sensors += r"|kafka_server_share_coordinator_metrics_write"
     return name.endswith("persec_total") or re.fullmatch(sensors, name) is not None
 
 
