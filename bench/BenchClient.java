@@ -79,8 +79,9 @@ public class BenchClient {
             case "transactions": return Transactions.run(bootstrap, words[2], Integer.parseInt(words[3]),
                                                          Integer.parseInt(words[4]), Integer.parseInt(words[5]));
             case "work off": return new Workers(bootstrap, words[2], words[3], Long.parseLong(words[4]),
-                                                Integer.parseInt(words[5]), properties(words, 7))
-                .run(Integer.parseInt(words[6]));
+                                                Integer.parseInt(words[5]), Integer.parseInt(words[6]),
+                                                properties(words, 8))
+                .run(Integer.parseInt(words[7]));
             case "both": return both(bootstrap, words[2], Long.parseLong(words[3]), Integer.parseInt(words[4]));
             case "latency": return latency(bootstrap, words[2], Integer.parseInt(words[3]), Integer.parseInt(words[4]));
             case "secure":

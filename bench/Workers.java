@@ -24,12 +24,18 @@ class Workers {
     private final String topic;
     private final long records;
     private final int releaseEvery;
+    private final int slowEvery;
 
-    /** The first delivery of one record in `releaseEvery` is released, of none if that is 0. */
-    Workers(String bootstrap, String topic, String group, long records, int releaseEvery, Map<String, String> properties) {
+    /**
+     * The first delivery of one record in `releaseEvery` is released. One record in `slowEvery` takes its worker as long
+     * as the others need for nine tenths of the way to the next one. With 0 there are no such records.
+     */
+    Workers(String bootstrap, String topic, String group, long records, int releaseEvery, int slowEvery,
+            Map<String, String> properties) {
         this.topic = topic;
         this.records = records;
         this.releaseEvery = releaseEvery;
+        this.slowEvery = slowEvery;
         settings.put("bootstrap.servers", bootstrap);
         settings.put("group.id", group);
         settings.put("key.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer");
@@ -55,7 +61,7 @@ class Workers {
         return "\tseconds=" + (endedNs.get() - beganNs.get()) / 1e9;
     }
 
-    private Void work() {
+    private Void work() throws InterruptedException {
         try (KafkaShareConsumer<byte[], byte[]> consumer = new KafkaShareConsumer<>(settings)) {
             consumer.setAcknowledgementCommitCallback((offsets, failure) -> failures.addAndGet(failure == null ? 0 : 1));
             consumer.subscribe(List.of(topic));
@@ -64,12 +70,20 @@ class Workers {
                 if (some.isEmpty())
                     continue;
                 beganNs.compareAndSet(0, System.nanoTime());
+                if (slowEvery > 0)
+                    linger(some);
                 if (accepted.addAndGet(releaseEvery > 0 ? acknowledge(consumer, some) : some.count()) == records)
                     endedNs.set(System.nanoTime());
             }
             consumer.commitSync();
         }
         return null;
+    }
+
+    private void linger(ConsumerRecords<byte[], byte[]> some) throws InterruptedException {
+        for (ConsumerRecord<byte[], byte[]> record : some)
+            while (record.offset() % slowEvery == 0 && accepted.get() < record.offset() + slowEvery * 9L / 10)
+                Thread.sleep(5);
     }
 
     private int acknowledge(KafkaShareConsumer<byte[], byte[]> consumer, ConsumerRecords<byte[], byte[]> some) {

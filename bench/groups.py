@@ -1,6 +1,6 @@
 """A consumer group of a thousand members with the consumer protocol, on three nodes, beside Apache Kafka.
 
-    python -m bench.groups [--members N] [--rounds N] [--only barnabas] [--rows ROW] [--protocol streams]
+    python -m bench.groups [--members N] [--rounds N] [--only barnabas] [--rows ROW] [--protocol streams] [--growth]
 
 In each round a tenth of the members restart in half a second, so ten rounds are a rolling restart of all. In the
 rounds of the second row, the coordinator's node is killed just before. The topic has two partitions for each member.
@@ -8,6 +8,7 @@ Members commit every five seconds, and are judged as in the simulator: two owner
 
 With `--protocol streams` it is a streams group, with a stateful task for each partition and one standby copy. In the
 row "application starts", all members of a new group join in half a second, and the broker creates their changelog.
+With `--growth` both sides are Barnabas, and the second one has a tenth of the members and partitions.
 
     stable   seconds until all members are in one epoch and read equal shares of all partitions
     pause    the longest time, in seconds, from the stop of a member until its successor could read
@@ -185,14 +186,18 @@ def main() -> None:
     parser.add_argument("--only", choices=COMMAND_LINES)
     parser.add_argument("--rows", nargs="+", choices=ROWS)
     parser.add_argument("--protocol", choices=GROUPS, default="consumer")
+    parser.add_argument("--growth", action="store_true", help="Barnabas beside itself at a tenth of the size")
     options = parser.parse_args()
     options.rows = options.rows or USUAL_ROWS[options.protocol]
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     gc.disable()  # A collection would count as a wait of the members.
     names = [options.only] if options.only else list(COMMAND_LINES)
-    sides = [measure_on(name, options.protocol, options.members, options.rounds, options.rows) for name in names]
-    sys.stdout.write(f"| row | figure | {' | '.join(names)} | ratio |\n")
+    runs = [(name, options.members) for name in names]
+    if options.growth:
+        runs = [(names[0], options.members), (names[0], options.members // 10)]
+    sides = [measure_on(name, options.protocol, members, options.rounds, options.rows) for name, members in runs]
+    sys.stdout.write(f"| row | figure | {' | '.join(f'{name}, {members}' for name, members in runs)} | ratio |\n")
     for row in options.rows:
         for figure in Figures._fields:
             values = [[getattr(each, figure) for each in side[row]] for side in sides]
