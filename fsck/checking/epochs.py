@@ -117,6 +117,11 @@ class LeaderEpochCheck:
         told, until = self._told_for(offset)
         if told == epoch:
             self._agrees_until = until
+        elif told == _NO_EPOCH and self._entries:
+            # The crash that has lost the log's new start may lie before the last clean stop.
+            self._first_offset = self._agrees_until = until
+            problem = f"it begins at offset {until}, as after a crash that has undone a deletion of earlier records"
+            self._findings.add(Kind.NOTE, self._path, problem, REMOVE, offset=offset)
         elif self._is_there:
             tells = "nothing" if told == _NO_EPOCH else f"epoch {told}"
             self._tell_file(f"it has {tells} for offset {offset}, where a batch has epoch {epoch}", offset)

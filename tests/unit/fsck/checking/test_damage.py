@@ -200,7 +200,7 @@ CASES = [
     Case(
         "epochs begin late",
         replace(EPOCHS, encode_leader_epochs([Epoch(0, 2), Epoch(1, 45), Epoch(2, 90)])),
-        Found(DAMAGE, EPOCHS, None, 0),
+        Found(NOTE, EPOCHS, None, 0),
     ),
     Case("epochs are empty", replace(EPOCHS, b""), Found(DAMAGE, EPOCHS, None, 0)),
     Case("no epochs", remove(EPOCHS), Found(REPAIR, EPOCHS)),
@@ -315,6 +315,8 @@ def test_a_crash_may_leave_epochs_that_begin_behind_the_stored_start_of_the_log(
     before = findings_in(files)
     replace(EPOCHS, encode_leader_epochs([Epoch(0, 2), Epoch(1, 45), Epoch(2, 90)]))(files)
     assert findings_in(files) == before
+    start_and_stop(files)
+    assert {each.kind for each in findings_in(files)} <= {NOTE}
 
 
 def test_a_power_cut_may_take_records_that_were_deleted_before_they_were_synced() -> None:
@@ -322,7 +324,7 @@ def test_a_power_cut_may_take_records_that_were_deleted_before_they_were_synced(
     replace(LOG_STARTS, encode_offsets({ORDERS: END + 3}))(files)
     assert found_in(files) == [Found(REPAIR, "orders-0", None, END)]
     assert start_and_stop(files) == []
-    assert {each.kind for each in findings_in(files)} <= {Kind.NOTE}
+    assert {each.kind for each in findings_in(files)} <= {NOTE}
 
 
 def test_a_log_start_behind_the_end_does_not_hide_that_synced_records_are_gone() -> None:
