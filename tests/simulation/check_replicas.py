@@ -99,6 +99,8 @@ class ReplicaCheck(Check):
     def _check_committed(self, name: str, replica: Replica) -> None:
         partition, log = replica.topic_partition, replica.log
         for batch in self._reader.batches((name, partition), log, log.high_watermark):
+            if batch.next_offset <= log.log_start_offset:
+                continue  # A leader forgets the epochs of deleted records, so a follower may keep other ones there.
             if partition.topic in COMPACTED:
                 # Every replica leaves out other records at its own time.
                 contents: list[tuple[int, object]] = [

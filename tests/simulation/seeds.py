@@ -31,6 +31,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
     3000023: "fsck took the leader epochs of a log for damaged whose new start a crash had not let it write down",
     3000264: "fsck took a log for damaged from which a power cut had taken records that were deleted already",
+    3000464: "the checker compared batches that a follower had below the start of its log",
+    3000629: "fsck took the leader epochs of a log for damaged that a clean stop had left as a crash had",
 }
 """Seeds of failures that were mended, with what was wrong."""
 
