@@ -28,7 +28,7 @@ CLIENTS = _classes(
     admin.DescribeProducersWithBrokerIdTest admin.DescribeFeaturesTest admin.ConcurrentListOffsetsRequestTest
     admin.StaticBrokerConfigTest admin.AutoTopicCreationTest admin.ClientTelemetryTest ClientRebootstrapTest
     MetadataVersionIntegrationTest consumer.PlaintextConsumerTest consumer.ShareConsumerTest
-    consumer.ShareConsumerRackAwareTest
+    consumer.ShareConsumerRackAwareTest consumer.ShareConsumerRackAwareTest$WithAssignmentBatchingDisabledTest
     """,
 )
 SERVER = _classes(
@@ -42,6 +42,8 @@ SERVER = _classes(
     server.LeaveGroupRequestTest server.JoinGroupRequestTest server.SyncGroupRequestTest server.HeartbeatRequestTest
     server.ListGroupsRequestTest server.DeleteGroupsRequestTest server.DescribeGroupsRequestTest
     server.ApiVersionsRequestTest server.DescribeQuorumRequestTest api.GroupCoordinatorIntegrationTest
+    server.ShareGroupHeartbeatRequestTest$WithAssignmentBatchingDisabledTest
+    server.StreamsGroupHeartbeatRequestTest$WithAssignmentBatchingDisabledTest
     """,
 )
 TOOLS = _classes(
@@ -79,6 +81,8 @@ STREAMS = _classes(
     KStreamRepartitionIntegrationTest RestoreIntegrationTest EosIntegrationTest SmokeTestDriverIntegrationTest
     IQv2IntegrationTest IQv2VersionedStoreIntegrationTest MetricsIntegrationTest RocksDBMetricsIntegrationTest
     IQv2StoreIntegrationTest KafkaStreamsTelemetryIntegrationTest
+    RebalanceProtocolMigrationIntegrationTest$WithAssignmentBatchingDisabledTest
+    SmokeTestDriverIntegrationTest$WithAssignmentBatchingDisabledTest
     """,
 ) + _classes(
     _STREAMS_TOOL,

@@ -178,6 +178,7 @@ public final class StandIns {
         KafkaConfig config = KafkaConfig.fromProps(properties(node));
         SocketServer sockets = sockets(node);
         Controller controller = standIn(Controller.class, Map.of(
+            "isActive", call -> quorum(node).leaderId() == node.id(),
             "findAllTopicIds", call -> CompletableFuture.completedFuture(topicIds(metadata(anyBroker()))),
             "findTopicIds", call -> CompletableFuture.completedFuture(found(call.getArgument(1))),
             "incrementalAlterConfigs", call -> CompletableFuture.completedFuture(
@@ -363,9 +364,13 @@ public final class StandIns {
 
     /** What the quorum's leader knows of the metadata log and of those who fetch it. */
     private static DescribeQuorumResponseData.PartitionData quorum() {
+        return quorum(anyBroker());
+    }
+
+    private static DescribeQuorumResponseData.PartitionData quorum(ExternalCluster.Node node) {
         TopicPartition log = new TopicPartition(Topic.CLUSTER_METADATA_TOPIC_NAME, 0);
         DescribeQuorumResponse response = ask(
-            anyBroker(), new DescribeQuorumRequest.Builder(DescribeQuorumRequest.singletonRequest(log)).build());
+            node, new DescribeQuorumRequest.Builder(DescribeQuorumRequest.singletonRequest(log)).build());
         return response.data().topics().get(0).partitions().get(0);
     }
 
