@@ -28,7 +28,7 @@ class Prints(NamedTuple):
 
     plain: bytes = b""
     normalized: bytes = b""
-    """It is set if another registry may have printed it. Karapace sorts keys, so their order cannot count then."""
+    """It is set where the order of keys cannot count: in Avro, and in a print that may be Karapace's, which sorts."""
     resolved: bytes = b""
     """It is set for Avro with references, which Java's serializer sends written out."""
 
@@ -150,7 +150,7 @@ def _prints(version: Version, schema: Schema) -> Prints:
     is_foreign = version.schema != schema.text or (version.language == "JSON" and schema.text == schema.normalized())
     return Prints(
         digest(schema.text),
-        digest(schema.normalized()) if is_foreign else b"",
+        digest(schema.normalized()) if is_foreign or version.language == AVRO else b"",
         digest(schema.formatted("resolved")) if version.references and version.language == AVRO else b"",
     )
 

@@ -38,11 +38,26 @@ def test_another_spelling_is_the_same_schema_and_writes_nothing(registry: InMemo
 
 @pytest.mark.parametrize("by_setting", [False, True])
 def test_the_order_of_keys_counts_unless_schemas_are_normalized(registry: InMemory, by_setting: bool) -> None:
-    first, second = ({"schema": text} for text in ('{"type":"int","b":1,"a":2}', '{"type":"int","a":2,"b":1}'))
+    texts = ('{"type":"string","title":"a"}', '{"title":"a","type":"string"}')
+    first, second = ({"schemaType": "JSON", "schema": text} for text in texts)
     assert registry.register("plain", first) != registry.register("plain", second)
     registry.ask("PUT", "/config/sorted", {"normalize": by_setting})
     query = "" if by_setting else "?normalize=True"
     assert registry.register("sorted", first, query) == registry.register("sorted", second, query)
+
+
+@pytest.mark.parametrize("query", ["", "?normalize=true"])
+@pytest.mark.parametrize(
+    ("one", "other"), [('"b":1,"a":2', '"a":2,"b":1'), ('"aliases":["Z","Y"]', '"aliases":["Y","Z"]')]
+)
+def test_a_subject_finds_its_avro_schema_with_properties_and_aliases_in_any_order(
+    registry: InMemory, one: str, other: str, query: str
+) -> None:
+    first, second = ({"schema": f'{{"type":"fixed","name":"F","size":1,{each}}}'} for each in (one, other))
+    assert registry.register("a", first, query) == 1
+    for spelled in (first, second):
+        assert (registry.register("a", spelled), registry.ask("POST", "/subjects/a", spelled)["version"]) == (1, 1)
+    assert registry.register("b", first if query else second) == 2
 
 
 def test_new_clients_get_the_fields_of_version_8(registry: InMemory) -> None:
