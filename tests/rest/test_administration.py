@@ -71,15 +71,16 @@ def test_the_life_of_a_topic(proxy: Proxy, unique: Unique) -> None:
     assert proxy.ask("PATCH", f"{topics}/{name}", {"partitions_count": 1}).error == (400, 40002)
     proxy.write(name, 1, partition=1)
     assert _fields(proxy.get(f"{topics}/{name}/partitions/1/offset"), "earliest_offset", "latest_offset") == (0, 1)
-    assert proxy.ask("GET", f"{topics}/{name}/partitions/3").error == (404, 40403)
+    assert proxy.ask("GET", f"{topics}/{name}/partitions/3").error == (404, 404)
+    assert proxy.ask("GET", f"{topics}/{name}/partitions/3/offset").error == (404, 40402)
     proxy.done("DELETE", f"{topics}/{name}", status=204)
     wait_until(lambda: proxy.ask("DELETE", f"{topics}/{name}").error == (404, 40403), "the topic is gone")
 
 
 def test_topics_that_cannot_be(proxy: Proxy) -> None:
     topics = f"{proxy.cluster()}/topics"
+    assert proxy.ask("POST", topics, {"topic_name": "no name"}).error == (422, 42206)
     for wish in (
-        {"topic_name": "no name"},
         {"topic_name": "t", "replication_factor": 2},
         {"topic_name": "t", "partitions_count": 0},
         {"topic_name": "t", "replicas_assignments": {"0": [77]}},

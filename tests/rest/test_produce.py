@@ -36,7 +36,7 @@ def test_brokers_topics_and_partitions(proxy: Proxy, unique: Unique) -> None:
     assert proxy.get(f"/topics/{topic}/partitions/1") == partitions[1]
     assert proxy.get(f"/topics/{topic}/partitions/1/offsets") == {"beginning_offset": 0, "end_offset": 2}
     for path in ("missing", "no%20name", "missing/partitions", "missing/partitions/0/offsets"):
-        assert proxy.ask("GET", f"/topics/{path}").error == (404, 40401)
+        assert proxy.ask("GET", f"/topics/{path}").error == (404, 40403)
     for path in ("2", "x", "2/offsets"):
         assert proxy.ask("GET", f"/topics/{topic}/partitions/{path}").error == (404, 40402)
     assert "missing" not in proxy.get("/topics")

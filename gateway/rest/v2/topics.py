@@ -11,19 +11,22 @@ from client.offsets import EARLIEST, LATEST, offsets_at
 from client.topics import INTERNAL, Partition, Topic, describe_topics, topic_names
 from gateway.http.api import ApiError
 from gateway.rest.callers import Call
-from gateway.rest.errors import PARTITION_NOT_FOUND
+from gateway.rest.errors import PARTITION_NOT_FOUND, UNKNOWN_TOPIC_OR_PARTITION
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.topic_names import topic_name_problem
 
 
 def topic_of(call: Call) -> Topic:
-    """Returns the topic that the path names. Raises Refused."""
+    """Returns the topic that the path names. Raises Refused or ApiError."""
     name = call.name("topic")
-    if topic_name_problem(name):
-        raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    (topic,) = describe_topics(call.client, [name])
-    return topic
+    try:
+        if not topic_name_problem(name):
+            return describe_topics(call.client, [name])[0]
+    except Refused as refusal:
+        if refusal.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+    raise ApiError(UNKNOWN_TOPIC_OR_PARTITION, "Topic not found.")
 
 
 def partition_of(call: Call, missing: int = PARTITION_NOT_FOUND) -> Partition:

@@ -18,13 +18,14 @@ from client.topics import (
     create_topic,
     delete_topics,
 )
-from gateway.http.api import NO_CONTENT, Response, json_response
+from gateway.http.api import NO_CONTENT, ApiError, Response, json_response
 from gateway.rest.callers import Call
-from gateway.rest.errors import UNKNOWN_TOPIC_OR_PARTITION
+from gateway.rest.errors import INVALID_PAYLOAD, NOT_FOUND
 from gateway.rest.v2.topics import offsets_of, partition_of, topic_of
 from gateway.rest.v3.clusters import broker
 from gateway.rest.v3.configs import Change
 from gateway.rest.v3.resources import Cluster, Handler, Resource, listed, one_of
+from protocol.topic_names import topic_name_problem
 
 Int32 = Annotated[int, msgspec.Meta(ge=-1, lt=2**31)]
 Int16 = Annotated[int, msgspec.Meta(ge=-1, lt=2**15)]
@@ -71,6 +72,8 @@ def _topics(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 def _create(call: Call, cluster: Cluster) -> Response:
     body = call.json(_Creation)
+    if problem := topic_name_problem(body.topic_name):
+        raise ApiError(INVALID_PAYLOAD, problem)
     topic = NewTopic(
         body.topic_name,
         CLUSTER_DEFAULT if body.partitions_count is None else body.partitions_count,
@@ -111,7 +114,7 @@ def _partition(cluster: Cluster, topic: str, partition: Partition) -> Resource:
 
 
 def _named(call: Call) -> Partition:
-    return partition_of(call, UNKNOWN_TOPIC_OR_PARTITION)
+    return partition_of(call, NOT_FOUND)
 
 
 def _partitions(call: Call, cluster: Cluster) -> Iterator[Resource]:
@@ -119,7 +122,7 @@ def _partitions(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 
 def _offsets(call: Call, cluster: Cluster) -> Resource:
-    topic, partition = call.name("topic"), _named(call)
+    topic, partition = call.name("topic"), partition_of(call)
     start, end = offsets_of(call, partition)
     path = ("topics", topic, "partitions", partition.number, "offset")
     fields = {"topic_name": topic, "partition_id": partition.number, "earliest_offset": start, "latest_offset": end}
