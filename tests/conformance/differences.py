@@ -345,10 +345,10 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "StreamsGroupHeartbeat",
-        "a_lost_answer",
+        "a_lost_answer|two_members_share",
         "_tasks$",
-        "A member that has missed an answer gets its tasks again.",
-        "Apache Kafka sends them once, and the member does not run them until the next rebalance.",
+        "A member gets its tasks again after a missed answer, and once it has given tasks up.",
+        "Apache Kafka sends them once. A member that misses them keeps its old ones until the next rebalance.",
         kafka=is_(None),
     ),
     Difference(

@@ -171,9 +171,7 @@ class Heartbeats:
             acceptable_recovery_lag=at.settings.acceptable_recovery_lag,
         )
         has_new_tasks = member.assigned != before.assigned
-        # Kafka sends tasks only once, so a member whose answer was lost would keep its old ones.
-        may_have_missed = request.member_epoch <= member.previous_epoch and reported not in (None, member.assigned)
-        if has_new_tasks or may_have_missed or request.member_epoch == JOINING_EPOCH:
+        if has_new_tasks or request.member_epoch == JOINING_EPOCH or _may_have_missed(request, step, reported):
             tasks = member.assigned.listed(Response.TaskIds)
             response.active_tasks, response.standby_tasks, response.warmup_tasks = tasks
         has_moved = member.endpoint != before.endpoint or (has_new_tasks and member.endpoint is not None)
@@ -225,6 +223,15 @@ def _reason(group: StreamsGroup, step: _Step) -> str | None:
         return f"{after.client_id} joins"
     has_changed = after != before if after.instance_id is None else after.placement != before.placement
     return f"{after.client_id} has changed" if has_changed else None
+
+
+def _may_have_missed(request: Request, step: _Step, reported: Tasks | None) -> bool:
+    """Whether the answer with the member's tasks may have been lost. Kafka sends them only once, so the member would
+    keep its old ones. A report of the right tasks proves nothing: the member may still be about to take an old one."""
+    _, before, member = step
+    if reported is None or request.member_epoch > member.previous_epoch:
+        return False
+    return reported != member.assigned or request.member_epoch < before.epoch or before.revoking != NO_TASKS
 
 
 def _shut_down(group: StreamsGroup, member_id: str) -> None:

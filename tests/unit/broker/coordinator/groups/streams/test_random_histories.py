@@ -152,6 +152,8 @@ async def run(history: list[Step]) -> None:
 @settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.one_of([st.sampled_from(each) for each in STEPS]), min_size=10, max_size=60))
 @example([("round", False), ("round", True), ("fail over", None), ("beat", 3), ("partitions", 0), ("beat", 0)])
+@example([("round", True), ("leave", 3), ("round", False), ("round", True), ("partitions", 0), ("lose", 3)])
+@example([("beat", 2), ("time", 1000), ("slow", 2), ("hold", True), ("round", False), ("partitions", 0), ("slow", 2)])
 def test_no_task_has_two_members(history: list[Step]) -> None:
     asyncio.run(run(history))
 
