@@ -8,7 +8,7 @@ its leader may just have gone: told that there is none, the admin client asks no
 
 from __future__ import annotations
 
-from tests.tools.commands import SERVED, Tool
+from tests.tools.commands import Tool
 
 _TOOLS = "org.apache.kafka.tools."
 
@@ -175,7 +175,6 @@ CLUSTER_TOOLS: tuple[Tool, ...] = (
 )
 
 CLUSTER_DIFFERENCES: dict[str, str] = {
-    r"^kafka-features .* describe$": SERVED,
     r"^kafka-metadata-shell .* image/topics": "The shell may wait for ever at a snapshot, of either kind: what it has "
     "read counts only if it had seen the end before.",
 }

@@ -71,7 +71,7 @@ TOOLS: tuple[Tool, ...] = (
         $B describe
         $C describe
         $B upgrade --feature metadata.version=33 --dry-run
-        $B upgrade --release-version 4.3 --dry-run
+        $B upgrade --release-version 4.4 --dry-run
         $B upgrade --feature unknown=1
         $B upgrade --feature metadata.version=99
         $B downgrade --feature metadata.version=20 --dry-run
@@ -419,7 +419,7 @@ LATER: dict[str, str] = {
     "kafka-replica-verification": "It goes on until it is stopped; tests/cluster/test_throttle.py has it.",
     "kafka-share-consumer-perf-test": "It prints times, which differ from run to run.",
     "kafka-verifiable-share-consumer": "It goes on until it is stopped.",
-    "kafka-configs --alter --add-config 'SCRAM-SHA-256=...'": "Users are not served yet.",
+    "kafka-configs --alter --add-config 'SCRAM-SHA-256=...'": "tests/kafka_suite has Kafka's own test of it.",
 }
 NOT_OURS: dict[str, str] = {
     "kafka-configs": "All of it is compared by `tests/conformance/test_config_tool.py`.",
@@ -432,17 +432,14 @@ NOT_OURS: dict[str, str] = {
     "trogdor": "Apache Kafka's framework for tests under load.",
 }
 
-SERVED = "Features and APIs that are not served yet are not offered (docs/differences.md)."
-
 DIFFERENCES: dict[str, str] = {
-    r"^kafka-broker-api-versions": SERVED,
-    r"^kafka-features .* describe$": SERVED,
-    r"^kafka-features .* upgrade --release-version": SERVED,
+    r"^kafka-broker-api-versions": "The two APIs for the metrics of clients are offered; Apache Kafka needs a plug-in "
+    "for them.",
     r"^kafka-dump-log .*\.(index|timeindex)": "Apache Kafka sets aside the whole of an active index on disk, filled "
     "with zeros; here it grows.",
     r"^kafka-dump-log .*__consumer_offsets": "Positions are written in version 3 of their record, the last that tools "
     "which read this topic themselves know; Apache Kafka writes version 4, with the id of the topic.",
-    r"^kafka-dump-log .*__cluster_metadata.*\.log": "The same records but for the features served, the order "
+    r"^kafka-dump-log .*__cluster_metadata.*\.log": "The same records but for the order "
     "in which the node registers as broker and controller and that of a topic's settings, and the no-ops between.",
 }
 """Commands (as regular expressions) that print something else here, and why."""
