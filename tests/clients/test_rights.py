@@ -55,6 +55,7 @@ def test_each_api_asks_for_what_its_row_says(tmp_path: Path) -> None:
                     guest.quietly(visit.api, version, **values)
                 guest.close()
         admin.close()
+        node.stop()  # A thread writes the log, so a line may come after its answer.
         log = node.log_text()
     hosts = {visit.host: visit for visit in VISITS}
     asked: dict[tuple[str, ListenerKind], set[tuple[Operation, ResourceType]]] = defaultdict(set)

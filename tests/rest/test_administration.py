@@ -87,8 +87,8 @@ def test_topics_that_cannot_be(proxy: Proxy) -> None:
         {"topic_name": "t", "configs": [{"name": "other", "value": "1"}]},
     ):
         assert proxy.ask("POST", topics, wish).error == (400, 40002)
-    for wish in ({}, {"topic_name": "t", "partitions_count": 2**31}, {"topic_name": "t" * 40_000}):
-        assert proxy.ask("POST", topics, wish).status in (400, 422)
+    for malformed in ({}, {"topic_name": "t", "partitions_count": 2**31}, {"topic_name": "t" * 40_000}):
+        assert proxy.ask("POST", topics, malformed).status in (400, 422)
 
 
 def test_settings(proxy: Proxy, unique: Unique) -> None:
