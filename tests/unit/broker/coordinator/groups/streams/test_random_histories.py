@@ -164,9 +164,9 @@ def seeded(seed: int) -> list[Step]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("thousand", range(2))
-def test_many_long_histories(thousand: int) -> None:
-    for seed in range(1000 * thousand, 1000 * (thousand + 1)):
+@pytest.mark.parametrize("first", range(0, 2000, 200))
+def test_many_long_histories(first: int) -> None:
+    for seed in range(first, first + 200):
         asyncio.run(run(seeded(seed)))
 
 
