@@ -34,6 +34,9 @@ KEYS = 5
 STEP_MS, JITTER_MS, WINDOW_MS = 10, 40, 100
 """Between two records of a side, how much each may be early or late, and how far those of a pair may be apart."""
 
+BACKLOG_MAX = 10_000
+"""The input pauses while so many results are due. Else an application on a busy machine falls behind for good."""
+
 SETTINGS = {
     "application.id": APPLICATION,
     "processing.guarantee": "exactly_once_v2",
@@ -53,7 +56,11 @@ PURGE_INTERVAL_MS = {
 class Input:
     """Writes to the topics until stopped, and knows what the application must make of it."""
 
-    def __init__(self, bootstrap: str, draw: random.Random, lines_a_second: int = 50) -> None:
+    def __init__(
+        self, bootstrap: str, draw: random.Random, lines_a_second: int = 50, reader: Reader | None = None
+    ) -> None:
+        """With a `reader` of the results, it keeps to `BACKLOG_MAX`."""
+        self._reader = reader
         self.words: Counter[str] = Counter()
         self.pairs: Counter[str] = Counter()
         self._sides: Mapping[str, Mapping[str, list[tuple[int, str]]]] = {
@@ -86,6 +93,8 @@ class Input:
     def _run(self) -> None:
         number = 0
         while not self._stopping.wait(self._pause_s):
+            if self._reader is not None and self.results - sum(map(len, self._reader.records.values())) > BACKLOG_MAX:
+                continue
             number += 1
             words = self._draw.choices(WORDS, k=self._draw.randint(1, 8))
             self.words.update(words)
@@ -181,7 +190,7 @@ def run(
         application(directory, bootstrap, version, settings) as programs,
         closing(Reader(bootstrap, OUTPUTS)) as reader,
     ):
-        source = Input(bootstrap, random.Random(seed)).start()
+        source = Input(bootstrap, random.Random(seed), reader=reader).start()
         faults = Faults(nodes, programs, APPLICATION, reader.count, draw)
         faults.until_more()
         while faults.kills < kills:
