@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import pytest
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclOperation,
     AdminClient,
@@ -88,6 +89,7 @@ class Change:
         wait_until(is_in_sync, "all replicas are in sync")
 
 
+@pytest.mark.long
 def test_an_open_cluster_becomes_a_secured_one(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path)
     with running_cluster(cluster):

@@ -139,6 +139,7 @@ def test_a_page_has_its_data_and_no_fault(
     page.goto("about:blank")  # It would go on asking the console.
 
 
+@pytest.mark.long
 def test_a_phone_in_the_dark_has_the_pages_for_a_quick_look(browser: Browser, address: str) -> None:
     with tab(browser, address, color_scheme="dark", **PHONE) as page:
         for each in ("/", "/topics", "/group?id=analytics", "/topics/odd"):
@@ -346,6 +347,7 @@ def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
 # Three users.
 
 
+@pytest.mark.long
 def test_each_of_three_users_sees_only_what_the_cluster_allows(browser: Browser, served: Served, address: str) -> None:
     """The administrator opens each page first, so that any cache that users shared would have the secrets."""
     secrets = {"reader": ["payments", "page-views", "ledger", "onerror", "259200000", "authorizer.class.name"]}

@@ -22,6 +22,7 @@ from tests.support.secured_cluster import ADMIN, PASSWORD, SecuredCluster
 from tests.support.waiting import wait_until
 
 
+@pytest.mark.long
 def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
     with running_node(tmp_path, {"console.port": "0"}) as node:
         address = wait_until(lambda: re.search(r"console is at (http://[\d.:]+)", node.log_text()))[1]
@@ -34,6 +35,7 @@ def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
             assert faults(page) == []
 
 
+@pytest.mark.long
 def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, tmp_path: Path) -> None:
     with running_cluster(SecuredCluster(tmp_path / "cluster")) as cluster:
         assert isinstance(cluster, SecuredCluster)

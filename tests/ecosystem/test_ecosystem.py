@@ -30,6 +30,7 @@ def test_a_queue(tmp_path: Path, seed: int) -> None:
         queues.run(tmp_path, cluster.nodes, kills=4 * KILLS, seed=seed, say=print)
 
 
+@pytest.mark.long
 def test_connect(tmp_path: Path, seed: int) -> None:
     with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
         connect.run(tmp_path, cluster.nodes, kills=KILLS, seed=seed, say=print)

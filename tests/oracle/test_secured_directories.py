@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from protocol.errors import ErrorCode
 from tests.conformance.client import Client, Closed
 from tests.conformance.records import batch
@@ -66,6 +68,7 @@ def changes(house: House, api: str, field: str, values: list[dict[str, Any]]) ->
     assert {each["error_code"] for each in results} == {0}
 
 
+@pytest.mark.long
 def test_users_and_rights_go_there_and_back(tmp_path: Path) -> None:
     kafka_libs()
     house = House(tmp_path / "certificates")

@@ -9,8 +9,8 @@ from tests.simulation.plan import FOCUSED, QUEUES, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
-SHORT: Final = (*range(1, 41), FOCUSED[2], QUEUES[1])
-"""In `make test`; together they draw every fault."""
+SHORT: Final = (4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3])
+"""In `make test`. They were chosen to draw every fault and every size of a cluster."""
 FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30])
 """In `make sim`."""
 

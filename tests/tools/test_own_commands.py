@@ -28,6 +28,7 @@ def printed(target: Target, tools: OutputOnly | OwnCommands, rows: Sequence[Row]
         tools.kill()
 
 
+@pytest.mark.long
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("of_groups", [False, True], ids=["topics", "groups"])
 def test_our_commands_print_what_kafkas_do(of_groups: bool, tmp_path: Path) -> None:

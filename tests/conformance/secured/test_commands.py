@@ -87,6 +87,7 @@ def told(text: str) -> list[str]:
     return sorted(" ".join(sorted(re.split(r",? ", line.strip()))) for line in text.splitlines())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("main", LINES, ids=NAMES.values())
 def test_commands_print_the_same(main: str, houses: Houses, tmp_path: Path) -> None:
     theirs, mine = (tmp_path / "theirs", tmp_path / "mine")

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
@@ -162,6 +163,7 @@ def consume(address: str, topic: str, count: int) -> list[int]:
     return found
 
 
+@pytest.mark.long
 def test_a_broker_of_kafka_under_our_controller(tmp_path: Path) -> None:
     """It registers, forwards, follows and leads; and leaves and rejoins the in-sync replicas of what we lead."""
     with running_cluster(Cluster(tmp_path / "ours", [CONTROLLER, BROKER], PROPERTIES)) as cluster:
@@ -285,6 +287,7 @@ def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
             assert table.is_held_by(ours.data) and table.is_held_by(kafka.data)
 
 
+@pytest.mark.long
 def test_what_comes_behind_a_batch_that_waits_for_replicas(tmp_path: Path) -> None:
     """Neither leader looks at it while there are too few of them, so nobody is told of a refusal, and then of a gap."""
     lag = {"replica.lag.time.max.ms": "1500"}

@@ -152,6 +152,7 @@ UNSEEN = {*THROTTLED, "kafka_server_sharepartitionmetrics_inflightmessagecount"}
 """Apache Kafka has the last one once a share group reads."""
 
 
+@pytest.mark.long
 def test_names_and_labels_are_those_that_the_exporter_shows(
     pages: tuple[list[PageSample], list[PageSample]],
 ) -> None:
@@ -170,6 +171,7 @@ def test_names_and_labels_are_those_that_the_exporter_shows(
             assert tuple(sorted(expected)) in labels, (metric.name, labels)
 
 
+@pytest.mark.long
 def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Pages) -> None:
     """With the labels of Apache Kafka's under some of the rules, and where nothing went on meanwhile its values."""
     theirs, ours = all_pages
@@ -254,6 +256,7 @@ COUNTS = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "labels"), COUNTS, ids=[f"{name} {labels}" for name, labels in COUNTS])
 def test_counts_are_the_same_after_the_same_work(
     pages: tuple[list[PageSample], list[PageSample]], name: str, labels: dict[str, str]

@@ -247,7 +247,9 @@ class OurVoter:
         return response.topics[0].partitions[0]
 
 
-@pytest.mark.parametrize("dynamic", [False, True], ids=["static voters", "dynamic voters"])
+@pytest.mark.parametrize(
+    "dynamic", [pytest.param(False, marks=pytest.mark.long), True], ids=["static voters", "dynamic voters"]
+)
 async def test_quorum_of_kafka_and_us(tmp_path: Path, dynamic: bool) -> None:
     quorum = Quorum(tmp_path, dynamic=dynamic)
     first, second = (quorum.controllers[node_id] for node_id in KAFKA_IDS)

@@ -94,6 +94,7 @@ def test_a_chain_alone_is_not_trusted(directory: Path) -> None:
     assert owners(stores.trusted) == [BROKER]
 
 
+@pytest.mark.long
 def test_of_several_keys_the_first_valid_one_counts_in_javas_order_of_names(tmp_path: Path) -> None:
     """Java takes the first in any case, and clients refuse it where it has expired."""
     new, old = tmp_path / "new.p12", tmp_path / "old.jks"

@@ -346,6 +346,7 @@ def add_users(bootstrap: str) -> None:
         admin.alter_user_scram_credentials([user])[way.name].result(60)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("client", CLIENTS)
 def test_who_gets_in(seen: Seen, client: str) -> None:
     assert seen["here"][client] == IN

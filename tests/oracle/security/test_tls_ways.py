@@ -253,6 +253,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
     return found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("client", CLIENTS)
 def test_who_gets_in(seen: list[Seen], client: str) -> None:
     assert [each[client] for each in seen] == [IN[client]] * 2
