@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from hashlib import sha256
 from typing import Any, Final, NamedTuple, TypeVar
 
+import msgspec
 from starlette.concurrency import run_in_threadpool
 
 from client.client import Client
@@ -79,6 +80,10 @@ class Caller:
         outcomes = producer.write(client, topic, records)
         self._kept.producers.append(producer)
         return outcomes
+
+
+class Body(msgspec.Struct, forbid_unknown_fields=True):
+    """A part of a request. A misspelt field is refused, because its default could commit or delete records."""
 
 
 class Call(NamedTuple):

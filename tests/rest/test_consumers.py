@@ -65,6 +65,23 @@ def test_a_bad_setting_is_refused(proxy: Proxy, wish: dict[str, str]) -> None:
     assert proxy.ask("POST", "/consumers/g", wish).error == (422, 42204)
 
 
+def test_a_misspelt_field_is_refused_by_its_name(proxy: Proxy, unique: Unique) -> None:
+    topic = proxy.topic(unique("t"))
+    consumer, topics = proxy.consumer(unique("g")).url, f"{proxy.cluster()}/topics"
+    bodies: dict[str, dict[str, object]] = {
+        f"POST /consumers/{unique('g')}": {"responseMinBytes": 1, "requestWaitMs": 5},
+        f"POST {consumer}/assignments": {"partitions": [_at(topic)]},
+        f"POST /topics/{topic}": {"records": [{"value": "AA=="}]},
+        f"POST {topics}": {"topic_name": unique("t")},
+        f"PUT {topics}/{topic}/configs/retention.ms": {"value": "5000"},
+    }
+    for call, body in bodies.items():
+        method, path = call.split()
+        refusal = proxy.ask(method, path, body | {"auto.comit.enable": "false"})
+        assert (refusal.error, "auto.comit.enable" in refusal.json["message"]) == ((422, 422), True), call
+        assert proxy.ask(method, path, body).status < 300, call
+
+
 def test_calls_that_do_not_fit(proxy: Proxy, unique: Unique) -> None:
     topic = proxy.topic(unique("t"))
     subscribed, assigned = proxy.consumer(unique("g"), topic), proxy.consumer(unique("g"))

@@ -19,7 +19,7 @@ from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST
 from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decoded
 from gateway.rest import errors
-from gateway.rest.callers import Caller, Callers
+from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.formats import BINARY, FORMATS, SCHEMA_TYPES
 from gateway.rest.instances import JOINING_S, Instance, Instances, Name, Reading
 from gateway.rest.settings import RESETS, TRUTHS, ProxySettings, word
@@ -36,9 +36,11 @@ KEPT_BYTES_MAX: Final = 12 << 20
 """All consumers together keep so much of fetched records between requests."""
 LISTED_MAX: Final = 10_000
 Listed = msgspec.Meta(max_length=LISTED_MAX)
+MinBytes = Annotated[int, msgspec.Meta(ge=-1)]
+Timeout = Annotated[int, msgspec.Meta(ge=0)]
 
 
-class _Creation(msgspec.Struct):
+class _Creation(Body):
     id: str | None = None
     name: str | None = None
     format: str | None = None
@@ -46,18 +48,19 @@ class _Creation(msgspec.Struct):
     auto_commit: str | bool | None = msgspec.field(default=None, name="auto.commit.enable")
     kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
     """Kafka's own name. A consumer that ignored it would commit against its user's wish."""
-    min_bytes: Annotated[int, msgspec.Meta(ge=-1)] | None = msgspec.field(default=None, name="fetch.min.bytes")
-    timeout_ms: Annotated[int, msgspec.Meta(ge=0)] | None = msgspec.field(
-        default=None, name="consumer.request.timeout.ms"
-    )
+    min_bytes: MinBytes | None = msgspec.field(default=None, name="fetch.min.bytes")
+    timeout_ms: Timeout | None = msgspec.field(default=None, name="consumer.request.timeout.ms")
+    # Confluent's proxy has a second name for each of the two.
+    other_min_bytes: MinBytes | None = msgspec.field(default=None, name="responseMinBytes")
+    other_timeout_ms: Timeout | None = msgspec.field(default=None, name="requestWaitMs")
 
 
-class _Subscription(msgspec.Struct):
+class _Subscription(Body):
     topics: Annotated[list[str], Listed] | None = None
     topic_pattern: str | None = None
 
 
-class _Partition(msgspec.Struct):
+class _Partition(Body):
     topic: str
     partition: Annotated[int, msgspec.Meta(ge=0, lt=2**31)]
 
@@ -73,19 +76,18 @@ class _Offset(_Partition):
 
 class _Time(_Partition):
     timestamp: str | int
+    metadata: str | None = None
 
 
-class _Partitions(msgspec.Struct):
+class _Partitions(Body):
     partitions: Annotated[list[_Partition], Listed]
 
 
-class _Offsets(msgspec.Struct, forbid_unknown_fields=True):
-    """A commit with a misspelt field must not pass for one of all positions."""
-
+class _Offsets(Body):
     offsets: Annotated[list[_Offset], Listed] | None = None
 
 
-class _Positions(_Offsets, forbid_unknown_fields=True):
+class _Positions(_Offsets):
     timestamps: Annotated[list[_Time], Listed] | None = None
 
 
@@ -154,9 +156,13 @@ class ConsumerCalls:
     def _reading(self, wish: _Creation) -> Reading:
         return Reading(
             word("format", wish.format or BINARY, {each: each for each in FORMATS}),
-            self._settings.request_timeout_ms if wish.timeout_ms is None else wish.timeout_ms,
-            self._settings.fetch_min_bytes if wish.min_bytes is None else wish.min_bytes,
+            _first(wish.timeout_ms, wish.other_timeout_ms, self._settings.request_timeout_ms),
+            _first(wish.min_bytes, wish.other_min_bytes, self._settings.fetch_min_bytes),
         )
+
+
+def _first(*values: int | None) -> int:
+    return next(each for each in values if each is not None)
 
 
 async def _delete(request: Request, caller: Caller, instance: Instance) -> Response:

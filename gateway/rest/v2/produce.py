@@ -12,7 +12,7 @@ from client.schemas.errors import Misfit
 from client.schemas.registry import Definition
 from gateway.http.api import ApiError, Response, json_response
 from gateway.rest import errors
-from gateway.rest.callers import Call
+from gateway.rest.callers import Body, Call
 from gateway.rest.formats import (
     BINARY,
     FORMATS,
@@ -31,15 +31,13 @@ _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRI
 """A failed record has one of these codes, or KAFKA_ERROR."""
 
 
-class _Record(msgspec.Struct, forbid_unknown_fields=True, gc=False):
-    """A misspelt `value` is refused, because the record would delete its key."""
-
+class _Record(Body, gc=False):
     key: msgspec.Raw = NULL
     value: msgspec.Raw = NULL
     partition: int | None = None
 
 
-class _Body(msgspec.Struct):
+class _Records(Body):
     records: msgspec.Raw
     key_schema: str | None = None
     key_schema_id: int | None = None
@@ -73,7 +71,7 @@ _decoder: Final = msgspec.json.Decoder(_Record, strict=False)
 
 
 def _produce(call: Call) -> Response:
-    format, partition, body = _format(call), _partition(call), call.json(_Body)
+    format, partition, body = _format(call), _partition(call), call.json(_Records)
     given = _records(body)
     keys = _part(call, format, "key", body.key_schema_id, body.key_schema)
     values = _part(call, format, "value", body.value_schema_id, body.value_schema)
@@ -111,7 +109,7 @@ def _partition(call: Call) -> int | None:
     return None if text is None else int(text)
 
 
-def _records(body: _Body) -> list[_Record]:
+def _records(body: _Records) -> list[_Record]:
     """As in Confluent's proxy, a wrong type is a bad request, and a missing or unknown field is unprocessable."""
     try:
         given = msgspec.json.decode(body.records, type=list[msgspec.Raw] | None)

@@ -7,11 +7,9 @@ from enum import IntEnum
 from typing import Final, TypeVar
 from urllib.parse import urlencode
 
-import msgspec
-
 from client.acls import Entry, Pattern, create_acls, delete_acls, describe_acls
 from gateway.http.api import ApiError, Response
-from gateway.rest.callers import Call
+from gateway.rest.callers import Body, Call
 from gateway.rest.errors import BAD_REQUEST
 from gateway.rest.v3.resources import Cluster, Handler, Resource, listed
 from protocol.acls import ANY, Operation, PatternType, Permission, ResourceType
@@ -23,7 +21,7 @@ _WORDS: Final = ("resource_type", "pattern_type", "operation", "permission")
 _NAMES: Final = ("resource_name", "principal", "host")
 
 
-class _Batch(msgspec.Struct):
+class _Batch(Body):
     data: list[dict[str, str]]
 
 

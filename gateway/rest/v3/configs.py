@@ -6,12 +6,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final, Literal, NamedTuple
 
-import msgspec
-
 from client import configs
 from client.configs import alter_configs, describe_configs
 from gateway.http.api import NO_CONTENT, ApiError, Response
-from gateway.rest.callers import Call
+from gateway.rest.callers import Body, Call
 from gateway.rest.errors import NOT_FOUND, UNPROCESSABLE
 from gateway.rest.v2.topics import topic_of
 from gateway.rest.v3.clusters import broker
@@ -26,7 +24,7 @@ SOURCES: Final = {
 }
 
 
-class _Value(msgspec.Struct):
+class _Value(Body):
     value: str | bool | int | float | None = None
 
     @property
@@ -40,7 +38,7 @@ class Change(_Value, kw_only=True):
     operation: Literal["SET", "DELETE"] | None = None
 
 
-class _Changes(msgspec.Struct):
+class _Changes(Body):
     data: list[Change]
     validate_only: bool = False
 

@@ -18,7 +18,7 @@ from client.schemas.errors import Misfit
 from client.schemas.registry import Definition
 from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
-from gateway.rest.callers import Caller, Callers
+from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, explained_v3
 from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
 from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, Choice, Chosen
@@ -32,7 +32,7 @@ _TYPES_OF_SCHEMAS: Final = {schema_type: name for name, schema_type in _TYPES_WI
 _STRATEGIES: Final = (TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)
 
 
-class _Data(msgspec.Struct, forbid_unknown_fields=True):
+class _Data(Body):
     data: msgspec.Raw = NULL
     type: str | None = None
     subject: str | None = None
@@ -42,12 +42,12 @@ class _Data(msgspec.Struct, forbid_unknown_fields=True):
     schema: str | None = None
 
 
-class _Header(msgspec.Struct, forbid_unknown_fields=True):
+class _Header(Body):
     name: str
     value: bytes | None = None
 
 
-class _Record(msgspec.Struct, forbid_unknown_fields=True):
+class _Record(Body):
     partition_id: int | None = None
     headers: list[_Header] | None = None
     key: _Data | None = None

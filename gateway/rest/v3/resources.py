@@ -66,7 +66,7 @@ def one_of(find: Finder, **names: str) -> Handler:
         for resource in find(call, cluster):
             if all(str(resource[field]) == text for field, text in wanted.items()):
                 return resource
-        raise ApiError(NOT_FOUND, f"There is none with {' and '.join(f'{key} {text}' for key, text in wanted.items())}")
+        raise ApiError(NOT_FOUND, f"Nothing here has {' and '.join(f'{key} {text}' for key, text in wanted.items())}")
 
     return handle
 

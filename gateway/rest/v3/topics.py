@@ -19,7 +19,7 @@ from client.topics import (
     delete_topics,
 )
 from gateway.http.api import NO_CONTENT, ApiError, Response, json_response
-from gateway.rest.callers import Call
+from gateway.rest.callers import Body, Call
 from gateway.rest.errors import INVALID_PAYLOAD, NOT_FOUND
 from gateway.rest.v2.topics import offsets_of, partition_of, topic_of
 from gateway.rest.v3.clusters import broker
@@ -32,7 +32,7 @@ Int16 = Annotated[int, msgspec.Meta(ge=-1, lt=2**15)]
 ALL: Final = "-"
 
 
-class _Creation(msgspec.Struct):
+class _Creation(Body):
     topic_name: str
     partitions_count: Int32 | None = None
     replication_factor: Int16 | None = None
@@ -41,7 +41,7 @@ class _Creation(msgspec.Struct):
     validate_only: bool = False
 
 
-class _Growth(msgspec.Struct):
+class _Growth(Body):
     partitions_count: Int32
 
 
