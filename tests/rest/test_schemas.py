@@ -177,6 +177,7 @@ def test_the_life_of_a_subject(schema: Schema, unique: Unique, tmp_path: Path) -
     assert [registered, *rows(schema("register", name, first))] == [
         row | {"result": each} for each in ("registered", "unchanged")
     ]
+    assert f"has no version yet; did you mean {name}?" in schema("check", f"{name}e", second, "--table").out
     checked, refused = schema("check", name, second, "--table"), schema("register", name, second)
     verdict, reason = checked.out.splitlines()
     assert (checked.code, verdict) == (1, f"{second} is not compatible with {name}")

@@ -9,6 +9,7 @@ from client.escaping import escape
 from client.schemas.errors import UnusableSchema
 from client.schemas.registry import Registry
 from commands.clusters.arguments import shape_for
+from commands.clusters.choices import did_you_mean
 from commands.clusters.schema.register import definition_of
 from commands.exits import FAILED, OK
 from commands.schemas.finding import asking
@@ -22,11 +23,12 @@ def run(options: argparse.Namespace) -> int:
         if options.version is not None:
             version_of(registry, subject, options.version)
         is_new = not live_versions(registry, subject)
+        hint = did_you_mean(subject, registry.subjects()) if is_new else ""
         is_compatible, reasons = _verdict(registry, options, is_new=is_new)
     form = shape_for(options)
     if form is Shape.TABLE:
         verdict = "compatible with" if is_compatible else "not compatible with"
-        text = f"is valid, and {subject} has no version yet" if is_new else f"is {verdict} {subject}"
+        text = f"is valid, and {subject} has no version yet{hint}" if is_new else f"is {verdict} {subject}"
         print(escape(f"{options.file} {text}"), *(f"  {escape(each)}" for each in reasons), sep="\n")
     else:
         show([{"subject": subject, "compatible": is_compatible, "is_new": is_new, "reasons": reasons}], (), form)
