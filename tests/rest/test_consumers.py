@@ -69,7 +69,7 @@ def test_a_misspelt_field_is_refused_by_its_name(proxy: Proxy, unique: Unique) -
     topic = proxy.topic(unique("t"))
     consumer, topics = proxy.consumer(unique("g")).url, f"{proxy.cluster()}/topics"
     bodies: dict[str, dict[str, object]] = {
-        f"POST /consumers/{unique('g')}": {"responseMinBytes": 1, "requestWaitMs": 5},
+        f"POST /consumers/{unique('g')}": {"requestWaitMs": 5, "topic.metadata.refresh.interval.ms": 100},
         f"POST {consumer}/assignments": {"partitions": [_at(topic)]},
         f"POST /topics/{topic}": {"records": [{"value": "AA=="}]},
         f"POST {topics}": {"topic_name": unique("t")},

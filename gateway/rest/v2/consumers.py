@@ -53,6 +53,8 @@ class _Creation(Body):
     # Confluent's proxy has a second name for each of the two.
     other_min_bytes: MinBytes | None = msgspec.field(default=None, name="responseMinBytes")
     other_timeout_ms: Timeout | None = msgspec.field(default=None, name="requestWaitMs")
+    refresh_ms: int | None = msgspec.field(default=None, name="topic.metadata.refresh.interval.ms")
+    """Requests that were written for Karapace have it. It has no effect."""
 
 
 class _Subscription(Body):
