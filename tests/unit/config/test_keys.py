@@ -120,11 +120,10 @@ READ_AHEAD = {
 
 def test_the_keys_with_effect_are_those_that_are_read() -> None:
     """The table must not promise what no code reads, nor deny what some code does."""
-    sources = "\n".join(
-        path.read_text()
-        for room in ("broker", "client", "protocol", "zookeeper/discovery")
-        for path in (ROOT / room).rglob("*.py")
-    )
+    rooms = ("broker", "client", "protocol", "zookeeper/discovery")
+    paths = [path for room in rooms for path in (ROOT / room).rglob("*.py")]
+    # The broker takes the names of the keys of dead letters from this file, which it shares with the commands.
+    sources = "\n".join(path.read_text() for path in (*paths, ROOT / "config/dead_letters.py"))
     words = set(re.findall(r"[a-z_]+", sources)) | set(re.findall(r'"([a-z.]+)"', sources))
     quoted = set(re.findall(r'"([a-z0-9.]+)"', sources))
     promised_to_topics = {key.name for key in TOPIC_KEYS.values() if key.effect is Effect.EFFECT}
