@@ -18,14 +18,13 @@ from commands.terminal.rows import Shape, show
 
 
 def run(options: argparse.Namespace) -> int:
-    subject = options.subject
+    subject, form = options.subject, shape_for(options)
     with asking(options) as registry:
         if options.version is not None:
             version_of(registry, subject, options.version)
         is_new = not live_versions(registry, subject)
-        hint = did_you_mean(subject, registry.subjects()) if is_new else ""
+        hint = did_you_mean(subject, registry.subjects()) if is_new and form is Shape.TABLE else ""
         is_compatible, reasons = _verdict(registry, options, is_new=is_new)
-    form = shape_for(options)
     if form is Shape.TABLE:
         verdict = "compatible with" if is_compatible else "not compatible with"
         text = f"is valid, and {subject} has no version yet{hint}" if is_new else f"is {verdict} {subject}"
