@@ -23,7 +23,7 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.librdkafka import produce, read_topics
 from tests.support.memory_files import MemoryFiles
 from tests.support.small_node import METADATA, write_metadata
-from tests.unit.broker.cli.damaged_nodes import check, mend, planned
+from tests.unit.commands.node.damaged_nodes import check, mend, planned
 from tests.unit.fsck.checking.test_damage import CASES, UNCLEAN_CASES
 from tests.unit.fsck.checking.test_directories import OTHER, copy
 from tests.unit.fsck.checking.written import DATA, ORDERS, Found

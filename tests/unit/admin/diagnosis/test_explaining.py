@@ -1,0 +1,161 @@
+"""What follows from the facts about a group, a partition, a transaction."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from admin.diagnosis.explaining import group, partition, transaction
+from admin.diagnosis.explaining.group import GroupFacts, Lag, Uncommitted
+from admin.diagnosis.explaining.partition import PartitionFacts, Replica
+from admin.diagnosis.explaining.transaction import TransactionFacts
+from admin.diagnosis.snapshot import OpenTransaction
+
+NOW_MS = 1_800_000_000_000
+
+
+def of_partition(**changes: Any) -> str:
+    known: dict[str, Any] = {
+        "leader": 1,
+        "replicas": [Replica(broker=each, is_in_sync=True, is_there=True, log_end=100) for each in (1, 2, 3)],
+        "min_isr": 2,
+        "log_start": 0,
+        "high_watermark": 100,
+        "last_stable": 100,
+    }
+    facts = PartitionFacts(topic="orders", partition=0, asked_ms=NOW_MS, **(known | changes))
+    return " ".join(partition.sentences(facts))
+
+
+def test_a_sound_partition_is_said_to_be_so() -> None:
+    text = of_partition()
+    assert "3 of 3 replicas are in sync" in text
+    assert "every replica in sync has all records" in text
+    assert "read_committed" not in text
+
+
+def test_a_replica_that_is_out_is_told_with_its_distance_and_since_when() -> None:
+    out = Replica(
+        broker=3,
+        is_in_sync=False,
+        is_there=True,
+        log_end=40,
+        out_since_ms=NOW_MS - 90_000,
+        last_fetch_ms=NOW_MS - 80_000,
+    )
+    replicas = [Replica(broker=each, is_in_sync=True, is_there=True, log_end=100) for each in (1, 2)]
+    text = of_partition(replicas=[*replicas, out], has_history=True)
+    assert "The replica on broker 3 is not in sync for 1m 30s. It is 60 records behind." in text
+    assert "It has not asked the leader for 1m 20s." in text
+    assert "--metrics" not in text
+    out.out_since_ms = None
+    assert "--metrics" in of_partition(replicas=[*replicas, out])
+
+
+def test_what_holds_back_the_high_watermark_is_named() -> None:
+    replicas = [Replica(broker=each, is_in_sync=True, is_there=True, log_end=end) for each, end in ((1, 100), (2, 70))]
+    assert "It waits for broker 2, whose log ends at 70" in of_partition(replicas=replicas, high_watermark=70)
+    replicas[1].is_in_sync = False
+    assert "fewer than 2 replicas are in sync" in of_partition(replicas=replicas, high_watermark=70)
+
+
+def test_a_partition_without_a_leader_names_who_has_all_records() -> None:
+    replicas = [Replica(broker=1, is_in_sync=False, is_there=True), Replica(broker=2, is_in_sync=False, is_there=False)]
+    assert "it waits for broker 2," in of_partition(leader=None, replicas=replicas, heirs=[2])
+
+
+def test_the_transaction_that_holds_back_the_last_stable_offset_is_named() -> None:
+    held = OpenTransaction(
+        topic="orders",
+        partition=0,
+        producer_id=7,
+        start_offset=60,
+        last_write_ms=NOW_MS,
+        transactional_id="payments",
+        state="Ongoing",
+        started_ms=NOW_MS - 20_000,
+        timeout_ms=60_000,
+        is_part=True,
+        is_confirmed=True,
+    )
+    text = of_partition(last_stable=60, transactions=[held])
+    assert "nothing beyond offset 60" in text
+    assert "payments (producer 7)" in text
+    assert "aborted in 40s" in text
+    held.state = "CompleteCommit"
+    assert "barnabas txn abort --hanging orders:0" in of_partition(last_stable=60, transactions=[held])
+
+
+def of_group(**changes: Any) -> str:
+    known: dict[str, Any] = {"state": "Stable", "coordinator": 2, "members": ["a at h"]}
+    return " ".join(group.sentences(GroupFacts(group="g", asked_ms=NOW_MS, **(known | changes))))
+
+
+def test_who_caused_the_last_rebalance_is_named_and_why_where_that_is_known() -> None:
+    seen = {"rebalanced_ms": NOW_MS - 125_000, "generation": 9, "joined": [], "left": ["b at h"]}
+    text = of_group(**seen)
+    assert "It last rebalanced 2m 5s ago: b at h left." in text
+    assert "The metrics of a Barnabas coordinator would show" in text
+    text = of_group(**seen, reason="member b-1 has fallen silent")
+    assert "Its coordinator says why: member b-1 has fallen silent." in text
+    assert "The metrics of a Barnabas coordinator" not in text
+    assert "joined again" in of_group(**{**seen, "left": []})
+    assert "is not known" in of_group()
+
+
+def test_why_a_group_is_behind_is_told_for_each_partition() -> None:
+    lags = [
+        Lag(partition="t-0", position=1, records=1000),
+        Lag(partition="t-1", position=1, records=9, reader="a at h", is_held_back=True),
+        Lag(partition="t-2", position=1, records=8, reader="a at h", has_moved=True),
+        Lag(partition="t-3", position=1, records=0, has_leader=False),
+    ]
+    text = of_group(lags=lags)
+    assert "It is 1,017 records behind, in 4 partitions." in text
+    assert "t-0: 1,000 records; no member reads it." in text
+    assert "t-1: 9 records; all of them lie behind an open transaction" in text
+    assert "its position moves" in text
+    assert "it has no leader" in text
+    assert "the group has no members" in of_group(lags=lags[:1], members=[])
+
+
+def test_a_group_whose_consumers_choose_their_partitions_is_not_said_to_be_read_by_nobody() -> None:
+    lags = [Lag(partition="t-0", position=1, records=9, has_moved=True), Lag(partition="t-1", position=1, records=8)]
+    text = of_group(state="Empty", members=[], is_simple=True, lags=lags)
+    assert "with no members" in text
+    assert "never rebalanced" in text and "is not known" not in text
+    assert "t-0: 9 records; a consumer reads it" in text
+    assert "t-1: 8 records; nothing was committed for a second" in text
+    assert "nobody" not in text
+
+
+def test_a_group_that_has_committed_nothing_somewhere_is_not_said_to_have_read_all() -> None:
+    assert "It has read all records." in of_group()
+    new = [Uncommitted(partition="t-4", records=20), Uncommitted(partition="t-5", records=1, reader="a at h")]
+    text = of_group(uncommitted=new)
+    assert "It has committed no offset in 2 partitions with 21 records: t-4, t-5. Its lag there is not known" in text
+    assert "read all" not in text
+    text = of_group(uncommitted=new, lags=[Lag(partition="t-0", position=1, records=1000)])
+    assert "It is 1,000 records behind, in 1 partition." in text
+    assert "Besides, it has committed no offset" in text
+
+
+def of_transaction(**changes: Any) -> str:
+    known: dict[str, Any] = {
+        "state": "Ongoing",
+        "producer_id": 7,
+        "producer_epoch": 0,
+        "coordinator": 1,
+        "started_ms": NOW_MS - 20_000,
+        "timeout_ms": 60_000,
+        "partitions": ["t-0"],
+        "open_in": ["t-0"],
+    }
+    facts = TransactionFacts(transactional_id="payments", asked_ms=NOW_MS, **(known | changes))
+    return " ".join(transaction.sentences(facts))
+
+
+def test_what_a_transaction_waits_for_is_told() -> None:
+    assert "In 40s its coordinator aborts it" in of_transaction()
+    assert "do not get past it in t-0" in of_transaction()
+    assert "the last one was committed" in of_transaction(state="CompleteCommit", open_in=[])
+    assert "waits for partitions without a leader: t-0" in of_transaction(state="PrepareCommit", without_leader=["t-0"])

@@ -1,0 +1,328 @@
+"""Each mistake alone in a cluster that is healthy otherwise: it is found, and nothing else is."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+import pytest
+
+from admin.diagnosis.finding import Severity
+from admin.diagnosis.findings import findings
+from admin.diagnosis.findings.clients import GENERATIONS_MANY
+from admin.diagnosis.snapshot import (
+    Broker,
+    Clock,
+    Descriptors,
+    Group,
+    LogDir,
+    OpenTransaction,
+    Outcome,
+    Probe,
+    Snapshot,
+    Topic,
+    Uncleanable,
+    UnusableLog,
+    from_json,
+    to_json,
+)
+from client.advice import advising_for
+from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, SECOND, broker, healthy, probe, topic
+
+Break = Callable[[Snapshot], object]
+
+
+def at(snapshot: Snapshot, number: int) -> Broker:
+    return next(each for each in snapshot.brokers if each.id == number)
+
+
+def advertised(snapshot: Snapshot, outcome: Outcome) -> Probe:
+    tried = at(snapshot, 2).probe
+    assert tried is not None
+    tried.outcome = outcome
+    return tried
+
+
+def away(snapshot: Snapshot, number: int) -> None:
+    """A broker has ended; the others lead."""
+    snapshot.brokers.remove(at(snapshot, number))
+    for each in (part for found in snapshot.topics for part in found.partitions):
+        each.isr = [replica for replica in each.isr if replica != number]
+        each.leader = each.isr[0]
+
+
+def bootstrap_fails(outcome: Outcome, protocol: str = "PLAINTEXT") -> Break:
+    def change(snapshot: Snapshot) -> None:
+        snapshot.bootstrap = [probe("kafka-1", outcome)]
+        snapshot.security_protocol = protocol
+        snapshot.brokers, snapshot.topics, snapshot.quorum = [], [], None
+
+    return change
+
+
+def listens_at_localhost(snapshot: Snapshot) -> None:
+    at(snapshot, 2).probe = probe("localhost", ip="127.0.0.1")
+
+
+def same_address(snapshot: Snapshot) -> None:
+    at(snapshot, 3).host = "kafka-2"
+
+
+def certificate(left_ms: int) -> Break:
+    return lambda snapshot: setattr(at(snapshot, 1).probe, "certificate_ends_ms", NOW_MS + left_ms)
+
+
+def offline(snapshot: Snapshot) -> None:
+    part = snapshot.topics[2].partitions[0]
+    part.leader, part.isr = None, [3]
+
+
+def lags(snapshot: Snapshot) -> None:
+    snapshot.topics[2].partitions[0].isr = [1, 2]
+
+
+def under_min_isr(snapshot: Snapshot) -> None:
+    snapshot.topics[1].partitions[0].isr = [1]
+
+
+def min_isr_of_all(snapshot: Snapshot) -> None:
+    snapshot.topics[1].min_isr = 3
+
+
+def one_replica(snapshot: Snapshot) -> None:
+    for each in snapshot.topics[0].partitions:
+        each.replicas = each.isr = each.replicas[:1]
+
+
+def alone(snapshot: Snapshot) -> None:
+    """The forum's first: a single broker with the factors of a cluster."""
+    snapshot.brokers, snapshot.topics = [broker(1)], []
+
+
+def voter(silent_ms: int, lag: int = 0) -> Break:
+    def change(snapshot: Snapshot) -> None:
+        assert snapshot.quorum is not None
+        last = snapshot.quorum.voters[2]
+        last.last_fetch_ms -= silent_ms
+        last.caught_up_ms -= max(silent_ms, 60 * SECOND * bool(lag))
+        last.log_end_offset -= lag
+
+    return change
+
+
+def fenced(snapshot: Snapshot) -> None:
+    snapshot.brokers.append(Broker(id=4, host="kafka-4", port=9092, is_fenced=True))
+
+
+def lost_disk(snapshot: Snapshot) -> None:
+    """Controller 3 has come back with an empty one."""
+    assert snapshot.quorum is not None
+    snapshot.quorum.observers = [msgspec.structs.replace(snapshot.quorum.voters[2])]
+    voter(silent_ms=90 * SECOND)(snapshot)
+
+
+def level(snapshot: Snapshot) -> None:
+    snapshot.finalized["metadata.version"] = 25
+
+
+def older(snapshot: Snapshot) -> None:
+    at(snapshot, 3).supported["metadata.version"] = 25
+
+
+def disk(usable: int) -> Break:
+    return lambda snapshot: setattr(at(snapshot, 1).log_dirs[0], "usable_bytes", usable)
+
+
+def open_transaction(**fields: object) -> Break:
+    known = {
+        "transactional_id": "payments",
+        "state": "Ongoing",
+        "started_ms": NOW_MS - 20 * SECOND,
+        "timeout_ms": 60 * SECOND,
+        "is_part": True,
+        "is_confirmed": True,
+        **fields,
+    }
+
+    def change(snapshot: Snapshot) -> None:
+        snapshot.transactions = [
+            OpenTransaction(topic="orders", partition=0, producer_id=7, start_offset=5, last_write_ms=NOW_MS, **known)  # type: ignore[arg-type]
+        ]
+
+    return change
+
+
+def group(**fields: object) -> Break:
+    return lambda snapshot: snapshot.groups.append(Group(id="readers", **fields))  # type: ignore[arg-type]
+
+
+BROKEN: Final[dict[str, Break]] = {
+    "bootstrap-unknown-name": bootstrap_fails(Outcome.UNKNOWN_NAME),
+    "bootstrap-refused": bootstrap_fails(Outcome.REFUSED),
+    "bootstrap-timeout": bootstrap_fails(Outcome.TIMEOUT),
+    "bootstrap-not-kafka": bootstrap_fails(Outcome.NOT_KAFKA),
+    "bootstrap-controller": bootstrap_fails(Outcome.CONTROLLER),
+    "bootstrap-wants-tls": bootstrap_fails(Outcome.WANTS_TLS),
+    "bootstrap-no-tls": bootstrap_fails(Outcome.NO_TLS, "SSL"),
+    "bootstrap-wants-login": bootstrap_fails(Outcome.WANTS_LOGIN),
+    "advertised-unknown-name": lambda snapshot: advertised(snapshot, Outcome.UNKNOWN_NAME),
+    "advertised-refused": lambda snapshot: advertised(snapshot, Outcome.REFUSED),
+    "advertised-localhost": listens_at_localhost,
+    "advertised-twice": same_address,
+    "certificate-expires": certificate(9 * DAY),
+    "certificate-expired": certificate(-DAY),
+    "no-metadata": lambda snapshot: snapshot.unknown.update(metadata="no brokers"),
+    "quorum-without-leader": lambda snapshot: setattr(snapshot, "no_quorum", "no answer in time"),
+    "voter-silent": voter(silent_ms=90 * SECOND),
+    "voter-lost-disk": lost_disk,
+    "voter-lags": voter(silent_ms=0, lag=40),
+    "broker-fenced": fenced,
+    "upgrade-not-finalized": level,
+    "brokers-of-two-releases": older,
+    "partition-offline": offline,
+    "under-min-isr": under_min_isr,
+    "under-replicated": lags,
+    "min-isr-without-reserve": min_isr_of_all,
+    "internal-topic-replicas": one_replica,
+    "internal-topic-impossible": alone,
+    "log-dir-offline": lambda snapshot: at(snapshot, 1).log_dirs.append(LogDir(path="/b", error="KAFKA_STORAGE_ERROR")),
+    "log-unusable": lambda snapshot: snapshot.unusable_logs.append(UnusableLog(leader=2, partition="orders-0")),
+    "disk-nearly-full": disk(5 * GB),
+    "descriptors-nearly-used": lambda snapshot: snapshot.descriptors.append(
+        Descriptors(of="broker 2", used=900, limit=1024)
+    ),
+    "log-not-compacted": lambda snapshot: snapshot.uncleanable.append(
+        Uncleanable(of="broker 2", partition="users-0", why="the checksum of the batch is wrong")
+    ),
+    "clocks-differ": lambda snapshot: snapshot.clocks.append(Clock(of="broker 2", ahead_ms=-90_000, precision_ms=5)),
+    "transaction-hangs": open_transaction(state="CompleteAbort"),
+    "transaction-overdue": open_transaction(started_ms=NOW_MS - 600 * SECOND),
+    "group-not-ready": group(not_ready="it reads orders, which does not exist"),
+    "group-rebalances": group(generations=12, minutes=9.5, why="reader-1 at 10.0.0.9 left"),
+}
+"""How a healthy cluster is broken, by the finding that this leads to."""
+BRINGS: Final = {"under-min-isr": {"under-replicated"}}
+"""What else a mistake leads to, and rightly."""
+
+
+def kinds(snapshot: Snapshot) -> set[str]:
+    return {each.kind for each in findings(snapshot)}
+
+
+def test_a_healthy_cluster_has_no_findings() -> None:
+    assert findings(healthy()) == []
+
+
+@pytest.mark.parametrize("kind", BROKEN)
+def test_a_mistake_is_found_and_no_other(kind: str) -> None:
+    snapshot = healthy()
+    BROKEN[kind](snapshot)
+    assert kinds(snapshot) == {kind, *BRINGS.get(kind, ())}
+    for each in findings(snapshot):
+        assert each.severity is not Severity.NOTE
+        assert each.remedy
+        assert "\n" not in each.remedy, "it is copied from one line"
+    assert from_json(to_json(snapshot)) == snapshot
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        open_transaction(),
+        open_transaction(is_confirmed=False, state="CompleteAbort"),
+        group(generations=9, minutes=10.0),
+        group(states=["PreparingRebalance", "Stable"], seconds=0.5),
+        disk(55 * GB),
+        lambda snapshot: snapshot.clocks.append(Clock(of="broker 1", ahead_ms=9_000, precision_ms=8_000)),
+        lambda snapshot: snapshot.topics.append(topic("new", 1)),
+    ],
+)
+def test_what_is_usual_is_no_finding(change: Break) -> None:
+    snapshot = healthy()
+    change(snapshot)
+    assert findings(snapshot) == []
+
+
+def test_a_lost_directory_is_named_and_not_each_of_its_logs() -> None:
+    snapshot = healthy()
+    BROKEN["log-unusable"](snapshot)
+    at(snapshot, 2).log_dirs.append(LogDir(path="/b", error="KAFKA_STORAGE_ERROR"))
+    assert kinds(snapshot) == {"log-dir-offline"}
+
+
+def test_a_broker_that_has_ended_is_named_once_however_many_replicas_it_had() -> None:
+    snapshot = healthy()
+    away(snapshot, 3)
+    (found,) = findings(snapshot)
+    assert found.kind == "under-replicated"
+    assert "broker 3 is not there: 6 replicas" in found.text
+
+
+def test_who_may_lead_without_a_loss_is_to_come_back_and_nobody_else() -> None:
+    snapshot = healthy()
+    part = snapshot.topics[2].partitions[0]
+    part.leader, part.isr, part.heirs = None, [], [3]
+    (found,) = findings(snapshot)
+    assert found.remedy.startswith("start broker 3 again, with its disks")
+
+
+def test_no_lower_factor_is_advised_where_a_broker_is_only_away() -> None:
+    snapshot = healthy()
+    snapshot.topics = []
+    at(snapshot, 3).is_fenced = True
+    remedies = [each.remedy for each in findings(snapshot) if each.kind == "internal-topic-impossible"]
+    assert remedies == ["start broker 3 again"] * 2
+
+
+def test_what_could_not_be_looked_at_is_a_note_and_comes_last() -> None:
+    snapshot = healthy()
+    snapshot.unknown["groups"] = "CLUSTER_AUTHORIZATION_FAILED"
+    offline(snapshot)
+    assert [each.severity for each in findings(snapshot)] == [Severity.CRITICAL, Severity.NOTE]
+
+
+def test_a_dead_address_beside_one_that_answers_is_a_warning() -> None:
+    snapshot = healthy()
+    snapshot.bootstrap.append(probe("kafka-9", Outcome.REFUSED))
+    assert [(each.kind, each.severity) for each in findings(snapshot)] == [("bootstrap-refused", Severity.WARNING)]
+
+
+def test_a_lone_broker_is_told_to_advertise_where_it_was_reached() -> None:
+    snapshot = healthy()
+    snapshot.brokers = [at(snapshot, 2)]
+    advertised(snapshot, Outcome.REFUSED)
+    snapshot.bootstrap = [probe("kafka.example", port=19092)]
+    (remedy,) = (each.remedy for each in findings(snapshot) if each.kind == "advertised-refused")
+    assert remedy.endswith("advertised.listeners=PLAINTEXT://kafka.example:19092")
+    assert "if it has ended" not in remedy
+
+
+def test_brokers_on_the_machine_of_the_client_may_advertise_localhost() -> None:
+    snapshot = healthy()
+    snapshot.bootstrap = [probe("localhost", ip="127.0.0.1")]
+    for each in snapshot.brokers:
+        each.host, each.port = "localhost", 9092 + each.id
+        each.probe = probe("localhost", port=each.port, ip="127.0.0.1")
+    assert findings(snapshot) == []
+
+
+def test_topics_may_have_any_name() -> None:
+    snapshot = healthy()
+    snapshot.topics.append(Topic(name="a-b_c.d", partitions=snapshot.topics[0].partitions))
+    offline(snapshot)
+    assert kinds(snapshot) == {"partition-offline"}
+
+
+def test_the_commands_of_remedies_work_when_copied() -> None:
+    """They name the address that answered and the file with the login, and their words are quoted for a shell."""
+    snapshot = healthy()
+    snapshot.bootstrap.insert(0, probe("kafka-9", Outcome.REFUSED))
+    snapshot.groups = [Group(id="it's all", generations=GENERATIONS_MANY, minutes=10)]
+    offline(snapshot)
+    with advising_for("kafka-9:9092,kafka-1:9092", "client.properties"):
+        remedies = {each.kind: each.remedy for each in findings(snapshot)}
+    reach = "-b kafka-1:9092 --command-config client.properties"
+    assert remedies["group-rebalances"].endswith(f"""barnabas explain group 'it'"'"'s all' {reach}""")
+    assert re.search(rf"barnabas cluster elect --unclean [\w:. -]+ {reach}$", remedies["partition-offline"])

@@ -1,0 +1,120 @@
+"""ACLs that could hold for nobody, as people write them."""
+
+from __future__ import annotations
+
+from typing import cast
+
+import pytest
+
+from admin import idle_acls
+from admin.idle_acls import KNOWS_NETWORKS, check_acls
+from client.acls import Entry, Pattern
+from client.client import Client
+from client.errors import ClientError
+from client.features import Feature
+from protocol.acls import CLUSTER_NAME, Operation, PatternType, Permission, ResourceType
+
+ORDERS = Pattern(ResourceType.TOPIC, "orders", PatternType.LITERAL)
+
+
+def check(
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    host: str = "*",
+    principal: str = "User:eve",
+    pattern: Pattern = ORDERS,
+    level: int = KNOWS_NETWORKS - 1,
+) -> None:
+    monkeypatch.setattr(
+        idle_acls, "describe_features", lambda client: {"metadata.version": Feature(level, 7, KNOWS_NETWORKS)}
+    )
+    for permission in (Permission.DENY, Permission.ALLOW):
+        check_acls(cast(Client, None), {pattern: [Entry(principal, host, Operation.READ, permission)]})
+
+
+@pytest.mark.parametrize("host", ["*", "10.0.0.7", "0:0:0:0:0:0:0:1", "fe80:0:0:0:0:0:0:a"])
+def test_addresses_hold(monkeypatch: pytest.MonkeyPatch, host: str) -> None:
+    check(monkeypatch, host=host)
+
+
+@pytest.mark.parametrize(
+    ("host", "form"),
+    [
+        ("localhost", "one such as 10.0.0.7"),
+        ("10.0.0.7,10.0.0.8", "one such as 10.0.0.7"),
+        ("10.0.0.*", "one such as 10.0.0.7"),
+        ("", "an empty text is no address"),
+        ("::1", "compared as 0:0:0:0:0:0:0:1"),
+        ("::ffff:10.0.0.7", "compared as 10.0.0.7"),
+        ("10.0.0.0/8", "an ACL for each address"),
+    ],
+)
+def test_other_hosts_are_refused_with_the_form_that_holds(
+    monkeypatch: pytest.MonkeyPatch, host: str, form: str
+) -> None:
+    with pytest.raises(ClientError, match=form.replace("*", r"\*")):
+        check(monkeypatch, host=host)
+
+
+def test_networks_hold_where_the_cluster_knows_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    check(monkeypatch, host="10.0.0.0/8", level=KNOWS_NETWORKS)
+
+
+@pytest.mark.parametrize(
+    "principal",
+    [
+        *("User:*", "User:eve", "User:Smith, John", "User:CN=billing,O=Example Inc.,C=DE", "Group:admins,guests"),
+        "User:CN=Smith\\, John,O=Example",
+    ],
+)
+def test_users_hold(monkeypatch: pytest.MonkeyPatch, principal: str) -> None:
+    check(monkeypatch, principal=principal)
+
+
+@pytest.mark.parametrize(
+    ("principal", "form"),
+    [
+        ("User:eve,User:bob", "an ACL for each user"),
+        ("User:CN=eve,O=Example;User:CN=bob,O=Example", "an ACL for each user"),
+        ("User:eve,bob", "an ACL for each user"),
+        ("User:team-*", "all with User:\\*"),
+        ("user:eve", "compared with User:eve"),
+        ("User: eve", "compared with User:eve"),
+        ("User:CN = eve, O = Example Inc.", "compared with User:CN=eve,O=Example Inc."),
+    ],
+)
+def test_other_users_are_refused_with_the_form_that_holds(
+    monkeypatch: pytest.MonkeyPatch, principal: str, form: str
+) -> None:
+    with pytest.raises(ClientError, match=form):
+        check(monkeypatch, principal=principal)
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        ORDERS,
+        Pattern(ResourceType.TOPIC, "*", PatternType.LITERAL),
+        Pattern(ResourceType.TOPIC, ".", PatternType.PREFIXED),
+        Pattern(ResourceType.GROUP, "readers of the night, all", PatternType.LITERAL),
+        Pattern(ResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL),
+    ],
+)
+def test_names_hold(monkeypatch: pytest.MonkeyPatch, pattern: Pattern) -> None:
+    check(monkeypatch, pattern=pattern)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "form"),
+    [
+        (Pattern(ResourceType.TOPIC, "orders,payments", PatternType.LITERAL), "an ACL for each topic"),
+        (Pattern(ResourceType.TOPIC, "orders-*", PatternType.LITERAL), "give orders- and the pattern type prefixed"),
+        (Pattern(ResourceType.GROUP, "readers-*", PatternType.PREFIXED), "give readers- and"),
+        (Pattern(ResourceType.TOPIC, "*", PatternType.PREFIXED), "give \\* and the pattern type literal"),
+    ],
+)
+def test_other_names_are_refused_with_the_form_that_holds(
+    monkeypatch: pytest.MonkeyPatch, pattern: Pattern, form: str
+) -> None:
+    with pytest.raises(ClientError, match=form):
+        check(monkeypatch, pattern=pattern)

@@ -1,0 +1,39 @@
+"""What several signals mean together."""
+
+from __future__ import annotations
+
+import os
+import signal
+
+import pytest
+
+from broker.process.stop_signals import ONE_WISH_S, PARENT, StopWish, Wish, has_parent, stop_signals
+
+
+def heard(moments_s: list[float], *, never_hurries: bool = False) -> list[Wish]:
+    moments = iter(moments_s)
+    wish = StopWish(lambda: next(moments), never_hurries=never_hurries)
+    return [wish.add_signal() for _ in moments_s]
+
+
+def test_what_comes_within_a_second_is_one_wish() -> None:
+    assert heard([5.0, 5.001, 5.9]) == [Wish.STOP, Wish.SAME, Wish.SAME]
+    assert heard([5.0, 5.5, 5.1 + ONE_WISH_S]) == [Wish.STOP, Wish.SAME, Wish.HURRY]
+
+
+def test_a_node_under_a_parent_is_hurried_by_nobody_else() -> None:
+    assert heard([5.0, 60.0], never_hurries=True) == [Wish.STOP, Wish.SAME]
+
+
+def test_the_parent_is_told_by_a_variable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(PARENT, str(os.getppid()))
+    assert has_parent()
+    monkeypatch.setenv(PARENT, "1000000000")
+    assert not has_parent(), "it was inherited from somewhere"
+
+
+def test_a_hang_up_counts_unless_it_was_ignored_at_the_start() -> None:
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    assert signal.SIGHUP in stop_signals()
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    assert set(stop_signals()) == {signal.SIGTERM, signal.SIGINT}
