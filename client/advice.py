@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 
-class _Reach:
+class _ConnectionOptions:
     """How the command of this process reaches its cluster, as its user has said."""
 
     bootstrap: str | None = None
@@ -18,11 +18,11 @@ class _Reach:
 @contextmanager
 def advising_for(bootstrap: str | None, command_config: str | None) -> Iterator[None]:
     """Has `command` return what reaches the same cluster, within the block."""
-    _Reach.bootstrap, _Reach.command_config = bootstrap, command_config
+    _ConnectionOptions.bootstrap, _ConnectionOptions.command_config = bootstrap, command_config
     try:
         yield
     finally:
-        _Reach.bootstrap = _Reach.command_config = None
+        _ConnectionOptions.bootstrap = _ConnectionOptions.command_config = None
 
 
 def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None) -> str:
@@ -31,7 +31,10 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
     `bootstrap` is an address that is better than the one that the user gave."""
     options = [
         word
-        for option, value in (("-b", bootstrap or _Reach.bootstrap), ("--command-config", _Reach.command_config))
+        for option, value in (
+            ("-b", bootstrap or _ConnectionOptions.bootstrap),
+            ("--command-config", _ConnectionOptions.command_config),
+        )
         if value
         for word in (option, value)
     ]

@@ -7,12 +7,12 @@ from typing import Final
 
 from client import share_groups, streams_groups
 from client.client import Client
-from client.errors import Refused, Unsupported
+from client.errors import RefusedError, UnsupportedApiError
 from client.groups import DEAD, SHARE, STREAMS, Group, Position, commit, committed, describe_coordinated
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
-_DESCRIBED: Final = {SHARE: share_groups.described, STREAMS: streams_groups.described}
+_DESCRIBED: Final = {SHARE: share_groups.describe_once, STREAMS: streams_groups.describe_once}
 _NOT_THIS_TYPE: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -22,7 +22,7 @@ def find_group(client: Client, group: str) -> Group | None:
         found = describe_coordinated(client, group)
         if found.state != DEAD:
             return found
-    except Refused as error:
+    except RefusedError as error:
         if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
             raise
     return find_of_type(client, group, SHARE) or find_of_type(client, group, STREAMS)
@@ -32,9 +32,9 @@ def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
     """Returns a share group or a streams group; None if there is none of that type, or the cluster lacks the type."""
     try:
         return describe_of_type(client, group, group_type)
-    except Unsupported:
+    except UnsupportedApiError:
         return None
-    except Refused as error:
+    except RefusedError as error:
         if error.code not in _NOT_THIS_TYPE:
             raise
         return None
@@ -51,7 +51,7 @@ def positions_of(client: Client, group: str, group_type: str) -> dict[TopicParti
         return committed(client, group)
     try:
         found = share_groups.start_offsets(client, group)
-    except Refused as error:
+    except RefusedError as error:
         if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
             raise
         return {}

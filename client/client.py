@@ -14,18 +14,18 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, TypeVar
 
+from client.address_overrides import resolve_override
 from client.addresses import Address
 from client.connection import Connection
 from client.credentials.errors import AuthenticationError, LoginError
-from client.detours import way_to
 from client.errors import (
     ClientError,
-    LoginRefused,
-    NoBrokers,
-    Refused,
-    Unreachable,
-    Unsupported,
-    WrongAddress,
+    LoginRefusedError,
+    NoBrokersError,
+    RefusedError,
+    UnreachableError,
+    UnsupportedApiError,
+    WrongAddressError,
     check,
     name_of,
 )
@@ -140,23 +140,23 @@ class Client:
                 attempt_began = self._clock()
                 try:
                     return attempt()
-                except Unreachable as error:
+                except UnreachableError as error:
                     cause: ClientError = error
-                except Refused as error:
+                except RefusedError as error:
                     if not error.is_passing:
                         raise
                     cause = error
                 self._view = None
-                patience_s = self._patience_s()
-                if isinstance(cause, WrongAddress):
+                patience_s = self._retry_timeout_s()
+                if isinstance(cause, WrongAddressError):
                     misled_since = attempt_began if misled_since is None else misled_since
-                    patience_s = min(patience_s, misled_since - began + self._patience_with_address_s())
+                    patience_s = min(patience_s, misled_since - began + self._address_timeout_s())
                 else:
                     misled_since = None
                 if self._clock() + backoff_s >= began + patience_s:
-                    if isinstance(cause, WrongAddress):
+                    if isinstance(cause, WrongAddressError):
                         raise cause
-                    raise Unreachable(f"Not done within {patience_s:g} s: {cause}") from cause
+                    raise UnreachableError(f"Not done within {patience_s:g} s: {cause}") from cause
                 if not has_warned:
                     has_warned = True
                     self._warn(f"{cause}; trying again for {patience_s:g} s")
@@ -177,7 +177,7 @@ class Client:
         view = self.view()
         node = view.nodes.get(view.controller_id if to == CONTROLLER else to)
         if node is None:
-            raise Unreachable(
+            raise UnreachableError(
                 "There is no controller at this moment" if to == CONTROLLER else f"Broker {to} is not there"
             )
         return self.ask_at(node.address, request, answer, newest, oldest)
@@ -189,9 +189,9 @@ class Client:
             connection = self._connection(address)
             response = connection.ask(request, self._due(), newest, oldest)
         except UnsupportedVersionError as error:
-            raise Unsupported(f"{address}: {error}") from error
+            raise UnsupportedApiError(f"{address}: {error}") from error
         except AuthenticationError as error:
-            raise _not_let_in(address, error) from error  # It would fail again.
+            raise _authentication_error(address, error) from error  # It would fail again.
         except OSError as error:
             connected = self._connections.pop(address, None)
             if connected is not None:
@@ -206,16 +206,16 @@ class Client:
         try:
             return self._connection(address)
         except AuthenticationError as error:
-            raise _not_let_in(address, error) from error
+            raise _authentication_error(address, error) from error
         except OSError as error:
             raise self._unreachable(address, error) from error
 
     def new_connection(self, address: Address) -> Connection:
         """Returns a connection of the caller's own, for several questions at a time. Raises ClientError."""
         try:
-            return self._opened(address)
+            return self._open(address)
         except AuthenticationError as error:
-            raise _not_let_in(address, error) from error
+            raise _authentication_error(address, error) from error
         except OSError as error:
             raise self._unreachable(address, error) from error
 
@@ -223,12 +223,12 @@ class Client:
         """Connects to a node at the address where it wants its clients.
 
         Raises ClientError where none can be reached so: whoever produces or consumes would wait in vain."""
-        failure: Unreachable | None = None
+        failure: UnreachableError | None = None
         for node in sorted(self.view().nodes.values(), key=lambda node: node.address not in self._connections):
             try:
                 self.connection(node.address)
                 return
-            except Unreachable as error:
+            except UnreachableError as error:
                 failure = error
         assert failure is not None
         raise failure
@@ -267,7 +267,7 @@ class Client:
             what = "group" if kind == OF_GROUP else "transactional id"
             why = found.error_message or f"{name_of(found.error_code)} ({what} '{key}')"
             operation = "read" if is_new else "describe"
-            raise Refused(found.error_code, why, operation, group=key, transactional_id=key)
+            raise RefusedError(found.error_code, why, operation, group=key, transactional_id=key)
         node = Node(found.node_id, Address(found.host, found.port))
         self._advertised[node.address] = node.id
         return node
@@ -278,22 +278,22 @@ class Client:
         wanted = [MetadataRequest.MetadataRequestTopic(name=name)]
         (topic,) = self.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse).topics
         if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise Refused(unknown)
+            raise RefusedError(unknown)
 
     def _ask_anyone(self, request: Message, answer: type[M], newest: int | None, oldest: int) -> M:
         known = [*self._connections, *self._bootstrap]
         if self._view is not None:
             known += [node.address for node in self._view.nodes.values()]
-        failures: dict[Address, Unreachable] = {}
+        failures: dict[Address, UnreachableError] = {}
         for address in dict.fromkeys(known):
             try:
                 return self.ask_at(address, request, answer, newest, oldest)
-            except Unreachable as error:
+            except UnreachableError as error:
                 failures[address] = error
         said = "; ".join(map(str, failures.values()))
         if all(isinstance(error.__cause__, socket.gaierror) for error in failures.values()):
             raise ClientError(f"No resolvable bootstrap urls given in bootstrap.servers: {said}")
-        raise Unreachable(said)
+        raise UnreachableError(said)
 
     def _brokers(self) -> ClusterView:
         return _view_of(self.ask(MetadataRequest(topics=[]), MetadataResponse))
@@ -311,17 +311,17 @@ class Client:
     def _connection(self, address: Address) -> Connection:
         connection = self._connections.get(address)
         if connection is None:
-            connection = self._connections[address] = self._opened(address)
+            connection = self._connections[address] = self._open(address)
         return connection
 
-    def _opened(self, address: Address) -> Connection:
+    def _open(self, address: Address) -> Connection:
         setup_s = self._settings.setup_timeout_s
         if self._until is not None or self._settings.keeps_trying:
             setup_s = min(setup_s, FIRST_SETUP_S * 2 ** self._failures[address])
         until = min(self._due(), self._clock() + setup_s)
         try:
             connection = Connection(
-                way_to(address), self._settings.client_id, self._clock, until, self._settings.security
+                resolve_override(address), self._settings.client_id, self._clock, until, self._settings.security
             )
         except OSError:
             self._failures[address] += 1
@@ -330,24 +330,24 @@ class Client:
         self._reached.add(address)
         return connection
 
-    def _unreachable(self, address: Address, error: OSError) -> Unreachable:
+    def _unreachable(self, address: Address, error: OSError) -> UnreachableError:
         """Returns what to tell of an address that does not answer.
 
         Where another address does, and this one never has, it is most often advertised.listeners that is wrong."""
         node = self._advertised.get(address)
         if node is None or address in self._reached or not self._connections:
-            return Unreachable(f"{address}: {_cause(error)}")
+            return UnreachableError(f"{address}: {_cause(error)}")
         kind = "controller" if self.of_controllers else "broker"
-        return WrongAddress(
+        return WrongAddressError(
             f"{next(iter(self._connections))} answers, but {kind} {node} cannot be reached at {address}, "
             f"the address in its advertised.listeners: {_cause(error)}"
         )
 
-    def _patience_s(self) -> float:
+    def _retry_timeout_s(self) -> float:
         whole_s = self._settings.api_timeout_s
         return whole_s if self._has_answer else min(whole_s, self._settings.contact_timeout_s)
 
-    def _patience_with_address_s(self) -> float:
+    def _address_timeout_s(self) -> float:
         """For how long a node is tried at an address that does not work, while the cluster answers."""
         try:
             return ONLY_NODE_S if len(self.view().nodes) == 1 else ONE_OF_SEVERAL_S
@@ -363,13 +363,13 @@ def _view_of(response: MetadataResponse) -> ClusterView:
     """Returns what a node said of its cluster. Raises NoBrokers where it knows of none."""
     check(response.error_code)
     if not response.brokers:
-        raise NoBrokers("The cluster has no brokers at this moment")
+        raise NoBrokersError("The cluster has no brokers at this moment")
     nodes = {each.node_id: Node(each.node_id, Address(each.host, each.port), each.rack) for each in response.brokers}
     return ClusterView(response.cluster_id, response.controller_id, nodes)
 
 
-def _not_let_in(address: Address, error: AuthenticationError) -> ClientError:
-    return (LoginRefused if isinstance(error, LoginError) else ClientError)(f"{address}: {error}")
+def _authentication_error(address: Address, error: AuthenticationError) -> ClientError:
+    return (LoginRefusedError if isinstance(error, LoginError) else ClientError)(f"{address}: {error}")
 
 
 def _cause(error: OSError) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from client.client import ANYONE, CONTROLLER, Client
-from client.errors import Refused, Unreachable, check
+from client.errors import RefusedError, UnreachableError, check
 from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_NAME
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -46,7 +46,7 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
         check(response.error_code, response.error_message or None, "describe")
         quorum = response.topics[0].partitions[0]
         if quorum.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
-            raise Unreachable("The quorum has no leader at this moment")
+            raise UnreachableError("The quorum has no leader at this moment")
         check(quorum.error_code, quorum.error_message or None)
         endpoints = {
             node.node_id: [f"{each.name}://{_host(each.host)}:{each.port}" for each in node.listeners]
@@ -87,7 +87,7 @@ def _unregister(client: Client, ask: Callable[[], UnregisterBrokerResponse | Unr
     def attempt() -> None:
         response = ask()
         if response.error_code == ErrorCode.REQUEST_TIMED_OUT:
-            raise Refused(ErrorCode.NOT_CONTROLLER)  # asked again, as Kafka's client does
+            raise RefusedError(ErrorCode.NOT_CONTROLLER)  # asked again, as Kafka's client does
         check(response.error_code, response.error_message, "alter")
 
     client.retry(attempt)

@@ -43,7 +43,7 @@ _OTHERS: Final = {
 }
 
 
-class Sent(NamedTuple):
+class InFlightRequest(NamedTuple):
     """A request whose answer is still to come."""
 
     key: int
@@ -65,19 +65,19 @@ class Connection:
         self._clock = clock
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
-        self._is_let_in = False
+        self._is_authenticated = False
         """Whether this side has logged in, or was served without."""
-        self._socket = self._connected(until)
+        self._socket = self._connect(until)
         try:
             context = security.tls()
             if context is not None:
                 self._secure(context, until)
-            self.versions = self._first_answer(until)
+            self.versions = self._first_response(until)
             self._ranges = ranges_of(self.versions)
             client = security.sasl(address.host)
             if client is not None:
-                self._is_let_in = True
-                self._log_in(client, until)
+                self._is_authenticated = True
+                self._authenticate(client, until)
         except BaseException:
             self.close()
             raise
@@ -93,12 +93,12 @@ class Connection:
         try:
             answer = self._ask(request, version, until)
         except ConnectionError as error:
-            if str(error) != _CLOSED or self._is_let_in:
+            if str(error) != _CLOSED or self._is_authenticated:
                 raise
             protocol = "SASL_SSL" if isinstance(self._socket, ssl.SSLSocket) else "SASL_PLAINTEXT"
             wants = f"wants a login (security.protocol={protocol})"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
-        self._is_let_in = True
+        self._is_authenticated = True
         return answer
 
     def knows(self, key: int) -> bool:
@@ -107,7 +107,7 @@ class Connection:
     def close(self) -> None:
         self._socket.close()
 
-    def _connected(self, until: float) -> socket.socket:
+    def _connect(self, until: float) -> socket.socket:
         host, port = self.address
         # As bytes, names need none of the tables of international ones.
         name = host.encode("ascii") if host.isascii() else host
@@ -126,7 +126,7 @@ class Connection:
         raise (refusals or failures)[0]
 
     def _secure(self, context: ssl.SSLContext, until: float) -> None:
-        from client.credentials.handshakes import why_no_handshake
+        from client.credentials.handshakes import describe_handshake_error
 
         self._socket.settimeout(self._left(until))
         try:
@@ -134,9 +134,9 @@ class Connection:
         except TimeoutError:
             raise TimeoutError("it does not end the TLS handshake in time") from None
         except ssl.SSLError as error:
-            raise AuthenticationError(why_no_handshake(error, is_server=False)) from None
+            raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
 
-    def _log_in(self, client: SaslClient, until: float) -> None:
+    def _authenticate(self, client: SaslClient, until: float) -> None:
         from client.credentials.login import login
 
         steps = login(client)
@@ -148,34 +148,34 @@ class Connection:
             except StopIteration:
                 return
 
-    def _first_answer(self, until: float) -> ApiVersionsResponse:
+    def _first_response(self, until: float) -> ApiVersionsResponse:
         try:
-            return self._agreed(until)
+            return self._negotiate_versions(until)
         except ssl.SSLError as error:
             # A server that does not accept our certificate says so only here.
-            from client.credentials.handshakes import why_no_handshake
+            from client.credentials.handshakes import describe_handshake_error
 
-            raise AuthenticationError(why_no_handshake(error, is_server=False)) from None
+            raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
         except ConnectionError as error:
             if str(error) != _CLOSED or isinstance(self._socket, ssl.SSLSocket):
                 raise
             wants = "wants TLS (security.protocol=SSL or SASL_SSL)"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
 
-    def _agreed(self, until: float) -> ApiVersionsResponse:
+    def _negotiate_versions(self, until: float) -> ApiVersionsResponse:
         request = first_request()
         response = self._ask(request, NEWEST_API_VERSIONS, until)
         if wants_oldest(response):
             response = self._ask(request, OLDEST_API_VERSIONS, until)
         return agreement(response)
 
-    def send(self, request: Message, until: float, newest: int | None = None) -> Sent:
+    def send(self, request: Message, until: float, newest: int | None = None) -> InFlightRequest:
         """Sends a request whose answer `receive` returns later. Nothing else is to be asked before that.
 
         Raises OSError and UnsupportedVersionError."""
         return self._send(request, agreed_version(api_key(request), self._ranges, newest), until)
 
-    def receive(self, sent: Sent, until: float) -> Message:
+    def receive(self, sent: InFlightRequest, until: float) -> Message:
         """Returns the answer to the last request. Raises OSError."""
         try:
             return answered(*sent, self._frame(until))
@@ -189,21 +189,21 @@ class Connection:
     def _ask(self, request: Message, version: int, until: float) -> Message:
         return self.receive(self._send(request, version, until), until)
 
-    def _send(self, request: Message, version: int, until: float) -> Sent:
+    def _send(self, request: Message, version: int, until: float) -> InFlightRequest:
         self._last_correlation_id += 1
-        sent = Sent(api_key(request), version, self._last_correlation_id)
+        sent = InFlightRequest(api_key(request), version, self._last_correlation_id)
         self._socket.settimeout(self._left(until))
         self._socket.sendall(b"".join(framed(request, version, sent.correlation_id, self._client_id)))
         return sent
 
     def _frame(self, until: float) -> bytes:
-        head = self._exactly(4, until)
+        head = self._read_exactly(4, until)
         size = int.from_bytes(head, "big", signed=True)
         if not 0 <= size <= ANSWER_BYTES_MAX:
             raise ConnectionError(_OTHERS.get(head, f"its answer is no answer of Kafka's: it begins with {head!r}"))
-        return self._exactly(size, until)
+        return self._read_exactly(size, until)
 
-    def _exactly(self, size: int, until: float) -> bytes:
+    def _read_exactly(self, size: int, until: float) -> bytes:
         pieces: list[bytes] = []
         while size:
             self._socket.settimeout(self._left(until))

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Final
 
 from client.client import CONTROLLER, Client
-from client.errors import Refused, check
+from client.errors import RefusedError, check
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
@@ -17,7 +17,7 @@ UNCLEAN: Final = 1
 
 def elect_leaders(
     client: Client, partitions: Collection[TopicPartition], election_type: int = PREFERRED
-) -> tuple[list[TopicPartition], dict[TopicPartition, Refused]]:
+) -> tuple[list[TopicPartition], dict[TopicPartition, RefusedError]]:
     """Makes the first replica of each partition its leader; if the election is UNCLEAN, any that is there, where there
     is no leader.
 
@@ -36,12 +36,12 @@ def elect_leaders(
         return response
 
     elected: list[TopicPartition] = []
-    refused: dict[TopicPartition, Refused] = {}
+    refused: dict[TopicPartition, RefusedError] = {}
     for topic_result in client.retry(attempt).replica_election_results:
         for each in topic_result.partition_result:
             partition = TopicPartition(topic_result.topic, each.partition_id)
             if not each.error_code:
                 elected.append(partition)
             elif each.error_code != ErrorCode.ELECTION_NOT_NEEDED:
-                refused[partition] = Refused(each.error_code, each.error_message, "alter")
+                refused[partition] = RefusedError(each.error_code, each.error_message, "alter")
     return elected, refused

@@ -12,27 +12,27 @@ class ClientError(Exception):
     """A request came to nothing. The text says what was asked, of whom, and why."""
 
 
-class Unreachable(ClientError):
+class UnreachableError(ClientError):
     """Nobody answered in time."""
 
 
-class WrongAddress(Unreachable):
+class WrongAddressError(UnreachableError):
     """The cluster answers, and a node of it does not at the address where it wants its clients to connect."""
 
 
-class NoBrokers(Unreachable):
+class NoBrokersError(UnreachableError):
     """A node has answered, and knows of no broker yet."""
 
 
-class LoginRefused(ClientError):
+class LoginRefusedError(ClientError):
     """The cluster does not accept the name and password, or the token."""
 
 
-class Unsupported(ClientError):
+class UnsupportedApiError(ClientError):
     """The node knows no version of the API that this client knows."""
 
 
-class Refused(ClientError):
+class RefusedError(ClientError):
     """A node has answered with an error code."""
 
     def __init__(
@@ -82,20 +82,20 @@ def message_of(code: int) -> str:
 
 def with_remedy(error: ClientError) -> str:
     """Returns what the error says, and what to do, where the words of the cluster leave that open."""
-    if isinstance(error, WrongAddress):
+    if isinstance(error, WrongAddressError):
         return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
-    if isinstance(error, Unreachable):
+    if isinstance(error, UnreachableError):
         return f"{error}; `{command('doctor')}` looks for the cause"
-    if isinstance(error, Refused) and error.right is not None:
+    if isinstance(error, RefusedError) and error.right is not None:
         return f"{error}; {_LOG_IN}, or give the right: `barnabas acl allow User:NAME {error.right}`"
-    remedy = _REMEDIES.get(error.code) if isinstance(error, Refused) else None
+    remedy = _REMEDIES.get(error.code) if isinstance(error, RefusedError) else None
     return str(error) if remedy is None else f"{str(error).removesuffix('.')}; {remedy}"
 
 
 def check(code: int, message: str | None = None, operation: str = "", **names: str | None) -> None:
     """Raises Refused, which tells of the other arguments, unless the code is that of success."""
     if code:
-        raise Refused(code, message, operation, **names)
+        raise RefusedError(code, message, operation, **names)
 
 
 _LOG_IN: Final = "log in as a user with this right, by --command-config"

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from client.client import Client, Node
-from client.errors import Refused, check
+from client.errors import RefusedError, check
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
@@ -61,7 +61,7 @@ class Tasks(NamedTuple):
     warmup: list[Task]
 
 
-class Worker(NamedTuple):
+class StreamsMember(NamedTuple):
     """The part of a member that only streams groups have."""
 
     process_id: str
@@ -98,7 +98,7 @@ class Member(NamedTuple):
     """The topics that it asks for by name, as far as the coordinator tells."""
     protocol: str = CLASSIC
     """Members of one group may use both protocols, while its applications change from one to the other."""
-    worker: Worker | None = None
+    worker: StreamsMember | None = None
 
     @property
     def name(self) -> str:
@@ -159,7 +159,9 @@ def describe_group(client: Client, group: str) -> Group:
     Raises Refused with GROUP_ID_NOT_FOUND if it is not there. Older clusters say that such a group is DEAD."""
     found = describe_coordinated(client, group)
     if found.other_protocol is not None:
-        raise Refused(ErrorCode.INVALID_GROUP_ID, f"GroupId {group} is not a consumer group ({found.other_protocol}).")
+        raise RefusedError(
+            ErrorCode.INVALID_GROUP_ID, f"GroupId {group} is not a consumer group ({found.other_protocol})."
+        )
     return found
 
 
@@ -170,16 +172,16 @@ def describe_coordinated(client: Client, group: str) -> Group:
         coordinator = client.coordinator(group)
         if client.connection(coordinator.address).knows(CONSUMER_GROUP_DESCRIBE):
             try:
-                return _described(client, coordinator, group)
-            except Refused as error:
+                return _describe_consumer_group(client, coordinator, group)
+            except RefusedError as error:
                 if error.code not in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
                     raise
-        return _described_as_classic(client, coordinator, group)
+        return _describe_classic_group(client, coordinator, group)
 
     return client.retry(attempt)
 
 
-def _described(client: Client, coordinator: Node, group: str) -> Group:
+def _describe_consumer_group(client: Client, coordinator: Node, group: str) -> Group:
     from protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 
     request = ConsumerGroupDescribeRequest(group_ids=[group])
@@ -209,7 +211,7 @@ def _described(client: Client, coordinator: Node, group: str) -> Group:
     return Group(group, found.group_state, found.assignor_name, coordinator, members, *epochs, type=CONSUMER)
 
 
-def _described_as_classic(client: Client, coordinator: Node, group: str) -> Group:
+def _describe_classic_group(client: Client, coordinator: Node, group: str) -> Group:
     from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 
     request = DescribeGroupsRequest(groups=[group])
@@ -260,7 +262,7 @@ def committed(client: Client, group: str) -> dict[TopicPartition, Position]:
     def attempt() -> dict[TopicPartition, Position]:
         try:
             response = _ask_coordinator(client, group, request, OffsetFetchResponse, newest=7)
-        except Refused as error:
+        except RefusedError as error:
             if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
                 return {}
             raise

@@ -1,7 +1,7 @@
 """Ctrl-C ends a command at once, with exit code 130, as shells have it.
 
 No KeyboardInterrupt is raised: where it meets the start of an extension module, that crashes, and where it meets a
-callback, it is printed and lost. A command that would leave something behind says so by `tidied_by`.
+callback, it is printed and lost. A command that would leave something behind says so by `cleanup_on_interrupt`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ def end_at_ctrl_c() -> None:
 
 
 @contextmanager
-def tidied_by(step: Callable[[], object]) -> Iterator[None]:
+def cleanup_on_interrupt(step: Callable[[], object]) -> Iterator[None]:
     """Has `step` done where Ctrl-C ends the process inside of the block."""
     _steps.append(step)
     try:

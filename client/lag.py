@@ -12,7 +12,7 @@ from client.offsets import EARLIEST, LATEST, leaders, list_offsets
 from protocol.ids import TopicPartition
 
 
-class Reach(NamedTuple):
+class PartitionLag(NamedTuple):
     partition: TopicPartition
     position: Position | None
     """None where the group has committed nothing."""
@@ -38,7 +38,7 @@ class Reach(NamedTuple):
         return self.end - self.position.offset
 
 
-def reach_of(client: Client, group: Group) -> list[Reach]:
+def describe_lag(client: Client, group: Group) -> list[PartitionLag]:
     """Returns the partitions of each member, from the one that has most, and then those that nobody reads and the group
     has read: what Kafka's command shows."""
     positions = positions_of(client, group.id, group.type)
@@ -51,26 +51,26 @@ def reach_of(client: Client, group: Group) -> list[Reach]:
     owners.append((None, sorted(positions.keys() - owned)))
     ends = list_offsets(client, dict.fromkeys({*owned, *positions}, LATEST))
     return [
-        Reach(partition, positions.get(partition), ends[partition].offset if partition in ends else None, member)
+        PartitionLag(partition, positions.get(partition), ends[partition].offset if partition in ends else None, member)
         for member, partitions in owners
         for partition in partitions
     ]
 
 
-def whole_reach_of(client: Client, group: Group) -> list[Reach]:
-    """Returns what `reach_of` does, and all other partitions of the group's topics: it has records to read there, too,
-    though it has committed nothing yet."""
-    reach = reach_of(client, group)
+def describe_full_lag(client: Client, group: Group) -> list[PartitionLag]:
+    """Returns the rows of `describe_lag` plus all other partitions of the group's topics, which have records to read
+    although the group has committed nothing there."""
+    reach = describe_lag(client, group)
     known = {each.partition for each in reach}
     others = sorted(partitions_of(client, group, known).keys() - known)
     ends = list_offsets(client, dict.fromkeys(others, LATEST))
-    reach += [Reach(each, None, ends[each].offset if each in ends else None, None) for each in others]
+    reach += [PartitionLag(each, None, ends[each].offset if each in ends else None, None) for each in others]
     starts = list_offsets(client, {each.partition: EARLIEST for each in reach if each.position is None})
     reach = [each._replace(start=starts[each.partition].offset) if each.partition in starts else each for each in reach]
     return _with_sharers(reach, group.members) if group.type == SHARE else reach
 
 
-def _with_sharers(reach: Sequence[Reach], members: Sequence[Member]) -> list[Reach]:
+def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> list[PartitionLag]:
     sharers: dict[TopicPartition, list[Member]] = {}
     for member in members:
         for partition in member.assignment:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, TypeVar
 
 from client.client import Client, Node
-from client.errors import ClientError, Refused, check
+from client.errors import ClientError, RefusedError, check
 from protocol.errors import ErrorCode
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -21,7 +21,7 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 
-class Application(NamedTuple):
+class JoinOptions(NamedTuple):
     """The fields with which a member joins."""
 
     group: str
@@ -35,7 +35,7 @@ class Application(NamedTuple):
 
 
 class Membership:
-    def __init__(self, application: Application, client: Client, patient: Client) -> None:
+    def __init__(self, application: JoinOptions, client: Client, patient: Client) -> None:
         """`patient` joins and syncs, so its requests must outlast a rebalance."""
         self._application = application
         self._client = client
@@ -55,7 +55,7 @@ class Membership:
             address = self._client.coordinator(group).address
             (found,) = self._client.ask_at(address, request, DescribeGroupsResponse).groups
             check(found.error_code, found.error_message, "describe", group=group)
-        except Refused as error:
+        except RefusedError as error:
             if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
                 raise
             return []

@@ -68,7 +68,7 @@ def list_offsets(client: Client, wanted: Mapping[TopicPartition, int]) -> dict[T
                 by_leader.setdefault(leader, {})[partition] = wanted[partition]
         found: dict[TopicPartition, Offset] = {}
         for leader, asked in by_leader.items():
-            found |= _asked(client, leader, asked)
+            found |= _list_at_leader(client, leader, asked)
         return found
 
     return client.retry(attempt) if wanted else {}
@@ -142,7 +142,7 @@ def _oldest(wanted: Mapping[TopicPartition, int]) -> int:
     return max((_SINCE.get(timestamp, 0) for timestamp in wanted.values()), default=0)
 
 
-def _asked(client: Client, leader: int, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
+def _list_at_leader(client: Client, leader: int, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
     response = client.ask(_request(client, wanted), ListOffsetsResponse, leader, oldest=_oldest(wanted))
     found: dict[TopicPartition, Offset] = {}
     for answered in response.topics:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from client.client import Client
-from client.errors import Unreachable, check
+from client.errors import UnreachableError, check
 from client.offsets import leaders
 from protocol.ids import TopicPartition
 from protocol.messages.produce import ProduceRequest, ProduceResponse
@@ -21,7 +21,7 @@ def write_record(client: Client, partition: TopicPartition, record: Record) -> i
     """Returns the offset of the record, once all replicas in sync have it. Raises ClientError."""
     leader = leaders(client, [partition.topic], "write").get(partition)
     if leader is None:
-        raise Unreachable(f"The partition {partition} is not there, or has no leader")
+        raise UnreachableError(f"The partition {partition} is not there, or has no leader")
     data = ProduceRequest.PartitionProduceData(index=partition.partition, records=build_batch([record]))
     request = ProduceRequest(
         acks=-1,

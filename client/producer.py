@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable, check
+from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.offsets import leaders
 from client.produce import NAMES_TOPICS, partition_for_key
 from client.topics import partitions_to_write
@@ -61,16 +61,16 @@ class NewRecord(NamedTuple):
         return len(self.key or b"") + len(self.value or b"") + headers + RECORD_OVERHEAD_BYTES
 
 
-class Written(NamedTuple):
+class RecordMetadata(NamedTuple):
     partition: int
     offset: int
     timestamp: int
 
 
-Outcome: TypeAlias = Written | ClientError
+Outcome: TypeAlias = RecordMetadata | ClientError
 
 
-class NoSuchPartition(ClientError):
+class NoSuchPartitionError(ClientError):
     """A record names a partition that its topic does not have."""
 
 
@@ -132,7 +132,7 @@ class Producer:
     def _leaders_of(self, client: Client, topic: str) -> dict[int, int | None]:
         since, known = self._leaders.get(topic, (0.0, {}))
         if not 0 <= self._clock() - since < LEADERS_S:
-            known = client.retry(lambda: _asked_leaders(client, topic))
+            known = client.retry(lambda: _fetch_leaders(client, topic))
             if len(self._leaders) >= TOPICS_MAX:
                 self._leaders.clear()
             self._leaders[topic] = (self._clock(), known)
@@ -149,7 +149,7 @@ class Producer:
                 indexes.setdefault(partition, []).append(index)
             else:
                 problem = f"The topic {call.topic} has no partition {partition}, only 0 to {len(known) - 1}"
-                call.outcomes[index] = NoSuchPartition(problem)
+                call.outcomes[index] = NoSuchPartitionError(problem)
         call.waiting = {partition: deque(_batches(call.records, each)) for partition, each in indexes.items()}
 
     def _send_next(self, client: Client, call: _Call) -> None:
@@ -162,26 +162,29 @@ class Producer:
         for leader, partitions in by_leader.items():
             try:
                 if leader is None:
-                    raise Unreachable(f"{call.topic}-{partitions[0]} has no leader at this moment")
-                for answer in self._asked(client, call, leader, partitions):
+                    raise UnreachableError(f"{call.topic}-{partitions[0]} has no leader at this moment")
+                for answer in self._send_batches(client, call, leader, partitions):
                     failure = self._settle(call, answer) or failure
-            except Unreachable as error:
+            except UnreachableError as error:
                 failure = error
         if failure is not None:
             self._leaders.pop(call.topic, None)
             raise failure
 
-    def _asked(
+    def _send_batches(
         self, client: Client, call: _Call, leader: int, partitions: list[int]
     ) -> list[ProduceResponse.PartitionProduceResponse]:
         if self._identity is None or len(self._sequences) > SEQUENCES_MAX:
             self._identity, self._sequences = _new_identity(client, call.topic), {}
-        data = [ProduceRequest.PartitionProduceData(index=each, records=self._built(call, each)) for each in partitions]
+        data = [
+            ProduceRequest.PartitionProduceData(index=each, records=self._build_batch(call, each))
+            for each in partitions
+        ]
         topics = [ProduceRequest.TopicProduceData(name=call.topic, partition_data=data)]
         request = ProduceRequest(acks=-1, timeout_ms=client.request_timeout_ms, topic_data=topics)
         return client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS).responses[0].partition_responses
 
-    def _built(self, call: _Call, partition: int) -> bytes:
+    def _build_batch(self, call: _Call, partition: int) -> bytes:
         batch = call.waiting[partition][0]
         if batch.data is None:
             assert self._identity is not None
@@ -204,12 +207,12 @@ class Producer:
         if not code:
             self._succeed(call, answer)
             return None
-        error = Refused(code, answer.error_message, "write", topic=call.topic)
+        error = RefusedError(code, answer.error_message, "write", topic=call.topic)
         batch = call.waiting[partition][0]
         if code in _FORGOTTEN:
             self._identity, batch.data = None, None
         if error.is_passing or code in _UNDECIDED or code in _FORGOTTEN:
-            return Unreachable(str(error))
+            return UnreachableError(str(error))
         call.take(partition)
         if code in _TOO_LARGE and (half := len(batch.indexes) // 2):
             halves = [_Batch(batch.indexes[half:]), _Batch(batch.indexes[:half])]
@@ -224,7 +227,7 @@ class Producer:
         batch = call.take(answer.index)
         for offset, index in enumerate(batch.indexes, answer.base_offset):
             timestamp = call.timestamp(index) if answer.log_append_time_ms < 0 else answer.log_append_time_ms
-            call.outcomes[index] = Written(answer.index, offset, timestamp)
+            call.outcomes[index] = RecordMetadata(answer.index, offset, timestamp)
         if self._identity is not None and self._identity[0] == batch.producer_id:
             key = (call.topic, answer.index)
             self._sequences[key] = increment_sequence(self._sequences.get(key, 0), len(batch.indexes))
@@ -240,13 +243,13 @@ def _batches(records: Sequence[NewRecord], indexes: list[int]) -> Iterator[_Batc
     yield _Batch(indexes[start:])
 
 
-def _asked_leaders(client: Client, topic: str) -> dict[int, int | None]:
+def _fetch_leaders(client: Client, topic: str) -> dict[int, int | None]:
     found = leaders(client, [topic], "write")
     if not found:
         partitions_to_write(client, topic)  # The cluster may create it.
         found = leaders(client, [topic], "write")
     if not found:
-        raise Unreachable(f"The topic {topic} is being created")
+        raise UnreachableError(f"The topic {topic} is being created")
     return {partition.partition: leader for partition, leader in found.items()}
 
 

@@ -18,21 +18,21 @@ Entity: TypeAlias = "Mapping[str, str | None]"
 """Names by type: user, client-id or ip. None stands for the default."""
 
 
-class Anyone:
+class AnyName:
     """Stands for every name of a type."""
 
 
-ANYONE: Final = Anyone()
+ANYONE: Final = AnyName()
 
 
 def describe_quotas(
-    client: Client, wanted: Mapping[str, str | Anyone | None], *, is_strict: bool = True
+    client: Client, wanted: Mapping[str, str | AnyName | None], *, is_strict: bool = True
 ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
     """Returns the entities that have these types, and no others unless it is not strict, each with its quotas."""
     components = [
         DescribeClientQuotasRequest.ComponentData(
             entity_type=kind,
-            match_type=ANY if isinstance(name, Anyone) else DEFAULT if name is None else EXACT,
+            match_type=ANY if isinstance(name, AnyName) else DEFAULT if name is None else EXACT,
             match=name if isinstance(name, str) else None,
         )
         for kind, name in wanted.items()

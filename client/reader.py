@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from client.client import Client
-from client.connection import Connection, Sent
-from client.errors import Refused, Unreachable, Unsupported, with_remedy
+from client.connection import Connection, InFlightRequest
+from client.errors import RefusedError, UnreachableError, UnsupportedApiError, with_remedy
 from client.fetched import Fetched, next_offset
 from client.offsets import offsets_from
 from protocol.errors import DecodeError, ErrorCode
@@ -35,7 +35,7 @@ MISSING_S: Final = 5.0
 """A topic that is unknown for so long is gone. One that is new may be unknown to some brokers."""
 
 
-class How(NamedTuple):
+class FetchConfig(NamedTuple):
     """How to fetch, in the words of Kafka's consumers."""
 
     max_wait_ms: int = 500
@@ -48,12 +48,12 @@ class How(NamedTuple):
     """Whether the cluster may make a topic that is not there, if it makes topics by itself."""
 
 
-class _Link:
+class _BrokerConnection:
     """A connection to a broker."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
-        self.sent: Sent | None = None
+        self.sent: InFlightRequest | None = None
         self.asked: dict[TopicPartition, int] = {}
         """The offsets that the request under way is for."""
         self.due = 0.0
@@ -66,7 +66,7 @@ class Reader:
     def __init__(
         self,
         client: Client,
-        how: How = How(),  # noqa: B008
+        how: FetchConfig = FetchConfig(),  # noqa: B008
         tell: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -81,7 +81,7 @@ class Reader:
         """The broker that each partition is read from, as far as it is known."""
         self._followed: set[TopicPartition] = set()
         """Partitions that are read from a follower nearby."""
-        self._links: dict[int, _Link] = {}
+        self._connections: dict[int, _BrokerConnection] = {}
         self._missing: dict[str, float] = {}
         """Since when topics are unknown."""
         self._looks_next = 0.0
@@ -104,9 +104,9 @@ class Reader:
         ]
 
     def close(self) -> None:
-        for link in self._links.values():
+        for link in self._connections.values():
             link.connection.close()
-        self._links.clear()
+        self._connections.clear()
 
     def read(self, timeout_s: float) -> list[Fetched]:
         """Returns what has come, and waits for it if nothing has.
@@ -114,9 +114,9 @@ class Reader:
         Errors are those that do not pass by themselves: a partition that has one is dropped, unless its topic is not
         there, for it may come. Raises ClientError where the cluster does not let the client in."""
         fetched = self._find_brokers()
-        self._find_places()
-        self._ask()
-        waiting = {link.connection.fileno(): id for id, link in self._links.items() if link.sent is not None}
+        self._resolve_offsets()
+        self._send_fetches()
+        waiting = {link.connection.fileno(): id for id, link in self._connections.items() if link.sent is not None}
         if fetched:
             return fetched
         poll = select.poll()
@@ -125,11 +125,11 @@ class Reader:
         if not waiting:
             timeout_s = min(timeout_s, PAUSE_S)
         for descriptor, _ in poll.poll(timeout_s * 1000):
-            fetched += self._take(waiting[descriptor])
-        for id, link in list(self._links.items()):
+            fetched += self._receive(waiting[descriptor])
+        for id, link in list(self._connections.items()):
             if link.sent is not None and self._clock() > link.due:
-                self._lose(id, "no answer in time")
-        self._ask()
+                self._disconnect(id, "no answer in time")
+        self._send_fetches()
         return fetched
 
     # Brokers.
@@ -145,7 +145,7 @@ class Reader:
         try:
             response = self._client.ask(request, MetadataResponse)
             self._client.learn(response)
-        except Unreachable as error:
+        except UnreachableError as error:
             self._tell(with_remedy(error))
             return []
         failed: list[Fetched] = []
@@ -164,7 +164,7 @@ class Reader:
             self._missing[topic] = self._clock()
             return [Fetched(each, self._positions[each], error_code=error_code) for each in wanted]
         self._missing.pop(topic, None)
-        if error_code and not Refused(error_code).is_passing:
+        if error_code and not RefusedError(error_code).is_passing:
             return [self._failure(each, error_code) for each in wanted]
         for each in wanted:
             leader = leaders.get(each.partition, -1)
@@ -174,7 +174,7 @@ class Reader:
                 self._tell(f"{each} has no leader at this moment")
         return []
 
-    def _find_places(self) -> None:
+    def _resolve_offsets(self) -> None:
         """Has leaders tell the offsets of partitions that begin at the start or the end of their logs."""
         places: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
@@ -183,7 +183,7 @@ class Reader:
         for broker, wanted in places.items():
             try:
                 found = offsets_from(self._client, broker, wanted, isolation=int(self._how.is_committed))
-            except Unreachable as error:
+            except UnreachableError as error:
                 self._tell(with_remedy(error))
                 found = {}
             self._positions |= {partition: told.offset for partition, told in found.items()}
@@ -192,10 +192,10 @@ class Reader:
     def _failure(self, partition: TopicPartition, error_code: int) -> Fetched:
         return Fetched(partition, self._positions.pop(partition), error_code=error_code)
 
-    def _lose(self, broker: int, why: str) -> None:
+    def _disconnect(self, broker: int, why: str) -> None:
         """Gives up a connection, and looks for the leaders of its partitions again."""
         self._tell(f"broker {broker}: {why}")
-        link = self._links.pop(broker, None)
+        link = self._connections.pop(broker, None)
         if link is not None:
             link.connection.close()
         self._forget(each for each, leader in list(self._brokers.items()) if leader == broker)
@@ -208,7 +208,7 @@ class Reader:
 
     # Requests and answers.
 
-    def _ask(self) -> None:
+    def _send_fetches(self) -> None:
         """Sends a request to each broker that has none under way and leads something."""
         wanted: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
@@ -216,27 +216,27 @@ class Reader:
             if broker is not None and position >= 0:
                 wanted.setdefault(broker, {})[partition] = position
         for broker, positions in wanted.items():
-            link = self._links.get(broker)
+            link = self._connections.get(broker)
             if link is not None and link.sent is not None:
                 continue
             try:
                 if link is None:
-                    link = self._links[broker] = self._connected(broker)
+                    link = self._connections[broker] = self._connect(broker)
                 link.due = self._clock() + self._how.max_wait_ms / 1000 + link.throttled_s + SILENCE_S
                 link.sent = link.connection.send(self._request(positions), link.due, NAMES_TOPICS)
                 link.asked = positions
-            except Unreachable as error:
-                self._lose(broker, with_remedy(error))
+            except UnreachableError as error:
+                self._disconnect(broker, with_remedy(error))
             except OSError as error:
-                self._lose(broker, str(error))
+                self._disconnect(broker, str(error))
             except UnsupportedVersionError as error:
-                raise Unsupported(f"broker {broker}: {error}") from error
+                raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
-    def _connected(self, broker: int) -> _Link:
+    def _connect(self, broker: int) -> _BrokerConnection:
         node = self._client.view().nodes.get(broker)
         if node is None:
-            raise Unreachable("it is not there at this moment")
-        return _Link(self._client.new_connection(node.address))
+            raise UnreachableError("it is not there at this moment")
+        return _BrokerConnection(self._client.new_connection(node.address))
 
     def _request(self, positions: Mapping[TopicPartition, int]) -> FetchRequest:
         how = self._how
@@ -258,20 +258,20 @@ class Reader:
             rack_id=how.rack,
         )
 
-    def _take(self, broker: int) -> list[Fetched]:
+    def _receive(self, broker: int) -> list[Fetched]:
         """Returns what the answer of a broker holds."""
-        link = self._links[broker]
+        link = self._connections[broker]
         assert link.sent is not None
         try:
             response = link.connection.receive(link.sent, self._clock() + ANSWER_S)
         except OSError as error:
-            self._lose(broker, str(error))
+            self._disconnect(broker, str(error))
             return []
         link.sent = None
         assert isinstance(response, FetchResponse)
         link.throttled_s = response.throttle_time_ms / 1000
         if response.error_code:
-            self._lose(broker, str(Refused(response.error_code)))
+            self._disconnect(broker, str(RefusedError(response.error_code)))
             return []
         found: list[Fetched] = []
         for topic in response.responses:
@@ -279,14 +279,14 @@ class Reader:
                 partition = TopicPartition(topic.topic, each.partition_index)
                 start = link.asked[partition]
                 if self._positions.get(partition) == start:  # Else it was dropped, or goes on elsewhere.
-                    found += self._taken(partition, start, each, broker)
+                    found += self._handle_partition(partition, start, each, broker)
         return found
 
-    def _taken(
+    def _handle_partition(
         self, partition: TopicPartition, start: int, answer: FetchResponse.PartitionData, broker: int
     ) -> list[Fetched]:
         if answer.error_code:
-            return self._refused(partition, answer.error_code)
+            return self._handle_error(partition, answer.error_code)
         if answer.preferred_read_replica not in (-1, broker):
             self._brokers[partition] = answer.preferred_read_replica
             self._followed.add(partition)
@@ -308,8 +308,8 @@ class Reader:
         self._positions[partition] = position
         return [fetched]
 
-    def _refused(self, partition: TopicPartition, error_code: int) -> list[Fetched]:
-        is_passing = Refused(error_code).is_passing or error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    def _handle_error(self, partition: TopicPartition, error_code: int) -> list[Fetched]:
+        is_passing = RefusedError(error_code).is_passing or error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         if is_passing or partition in self._followed:
             self._forget([partition])
             return []

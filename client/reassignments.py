@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from client.client import CONTROLLER, Client
-from client.errors import Refused, Unsupported, check
+from client.errors import RefusedError, UnsupportedApiError, check
 from protocol.ids import TopicPartition
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -43,15 +43,17 @@ def reassignments(client: Client) -> dict[TopicPartition, Reassignment]:
     return client.retry(attempt)
 
 
-def reassignments_if_told(client: Client) -> dict[TopicPartition, Reassignment]:
+def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignment]:
     """Returns them likewise, and none where the cluster is too old to tell, or does not tell this client."""
     try:
         return reassignments(client)
-    except (Unsupported, Refused):
+    except (UnsupportedApiError, RefusedError):
         return {}
 
 
-def reassign(client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None]) -> dict[TopicPartition, Refused]:
+def reassign(
+    client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None]
+) -> dict[TopicPartition, RefusedError]:
     """Has partitions get other replicas, the preferred leader first; None cancels what is under way.
 
     Returns what was refused."""
@@ -65,11 +67,11 @@ def reassign(client: Client, wanted: Mapping[TopicPartition, Sequence[int] | Non
         )
     request = AlterPartitionReassignmentsRequest(topics=list(topics.values()), timeout_ms=client.request_timeout_ms)
 
-    def attempt() -> dict[TopicPartition, Refused]:
+    def attempt() -> dict[TopicPartition, RefusedError]:
         response = client.ask(request, AlterPartitionReassignmentsResponse, CONTROLLER)
         check(response.error_code, response.error_message, "alter")
         return {
-            TopicPartition(topic.name, part.partition_index): Refused(part.error_code, part.error_message)
+            TopicPartition(topic.name, part.partition_index): RefusedError(part.error_code, part.error_message)
             for topic in response.responses
             for part in topic.partitions
             if part.error_code

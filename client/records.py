@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from client.client import Client
-from client.errors import Refused, Unreachable
+from client.errors import RefusedError, UnreachableError
 from client.offsets import leaders
 from protocol.ids import TopicPartition
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
@@ -13,12 +13,12 @@ from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecords
 
 def delete_records(
     client: Client, before: Mapping[TopicPartition, int]
-) -> tuple[dict[TopicPartition, int], dict[TopicPartition, Refused]]:
+) -> tuple[dict[TopicPartition, int], dict[TopicPartition, RefusedError]]:
     """Deletes what lies before an offset of each partition.
 
     Returns where those begin now of which records went, and what was refused."""
     begins: dict[TopicPartition, int] = {}
-    refused: dict[TopicPartition, Refused] = {}
+    refused: dict[TopicPartition, RefusedError] = {}
 
     def attempt() -> None:
         left = {partition: offset for partition, offset in before.items() if partition not in begins}
@@ -26,10 +26,10 @@ def delete_records(
         for partition, leader in leaders(client, {partition.topic for partition in left}).items():
             if partition in left:
                 if leader is None:
-                    raise Unreachable(f"{partition} has no leader at this moment")
+                    raise UnreachableError(f"{partition} has no leader at this moment")
                 by_leader.setdefault(leader, {})[partition] = left[partition]
         for leader, asked in by_leader.items():
-            for partition, result in _asked(client, leader, asked).items():
+            for partition, result in _delete_at_leader(client, leader, asked).items():
                 if isinstance(result, int):
                     begins[partition] = result
                 elif result.is_passing:
@@ -41,14 +41,18 @@ def delete_records(
     return begins, refused
 
 
-def _asked(client: Client, leader: int, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int | Refused]:
+def _delete_at_leader(
+    client: Client, leader: int, before: Mapping[TopicPartition, int]
+) -> dict[TopicPartition, int | RefusedError]:
     topics: dict[str, DeleteRecordsRequest.DeleteRecordsTopic] = {}
     for (name, number), offset in before.items():
         topic = topics.setdefault(name, DeleteRecordsRequest.DeleteRecordsTopic(name=name))
         topic.partitions.append(DeleteRecordsRequest.DeleteRecordsPartition(partition_index=number, offset=offset))
     request = DeleteRecordsRequest(topics=list(topics.values()), timeout_ms=client.request_timeout_ms)
     return {
-        TopicPartition(topic.name, part.partition_index): Refused(part.error_code, None, "delete", topic=topic.name)
+        TopicPartition(topic.name, part.partition_index): RefusedError(
+            part.error_code, None, "delete", topic=topic.name
+        )
         if part.error_code
         else part.low_watermark
         for topic in client.ask(request, DeleteRecordsResponse, leader).topics

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 from uuid import uuid4
 
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable, check
+from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.share_groups import where_served
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid, by_topic
@@ -52,7 +52,7 @@ class Acknowledgement(IntEnum):
     REJECT = 3
 
 
-class Acquired(NamedTuple):
+class AcquiredRecords(NamedTuple):
     """Offsets that are locked for this member."""
 
     partition: TopicPartition
@@ -96,7 +96,7 @@ class ShareConsumer:
         self.is_reading = False
         """Whether the last poll has asked for every assigned partition without an error."""
 
-    def poll(self, timeout_s: float, records_max: int) -> list[Acquired]:
+    def poll(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
         """Returns the records of the first leader that has any. Raises ClientError for troubles that do not pass."""
         self.is_reading = False
         try:
@@ -105,11 +105,11 @@ class ShareConsumer:
             found = self._fetch(timeout_s, records_max)
             self._worked_s = self._clock()
             return found
-        except (Unreachable, Refused) as error:
-            if isinstance(error, Refused) and not _may_pass(error):
+        except (UnreachableError, RefusedError) as error:
+            if isinstance(error, RefusedError) and not _may_pass(error):
                 raise
             self._leaders = None
-            if isinstance(error, Unreachable) or self._clock() - self._worked_s > QUIET_S:
+            if isinstance(error, UnreachableError) or self._clock() - self._worked_s > QUIET_S:
                 self._tell(str(error))
             time.sleep(PAUSE_S)
             return []
@@ -127,7 +127,7 @@ class ShareConsumer:
             response = self._ask(self._acquired_at[partition], make(topics=topics), ShareAcknowledgeResponse)
             for each in (each for topic in response.responses for each in topic.partitions):
                 check(each.error_code, each.error_message, "read", topic=partition.topic, group=self._group)
-        except (Unreachable, Refused) as error:
+        except (UnreachableError, RefusedError) as error:
             self._tell(f"Records of {partition} are not acknowledged, and may be delivered again: {error}")
 
     def close(self) -> None:
@@ -171,7 +171,7 @@ class ShareConsumer:
                         found[TopicPartition(topic.name, each.partition_index)] = each.leader_id
         return found
 
-    def _fetch(self, timeout_s: float, records_max: int) -> list[Acquired]:
+    def _fetch(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
         leaders = self._find_leaders() if self._leaders is None else self._leaders
         is_whole = len(leaders) == sum(len(each.partitions) for each in self._assignment)
         self._leaders = leaders if is_whole else None
@@ -187,7 +187,9 @@ class ShareConsumer:
         self.is_reading = bool(brokers) and is_whole
         return []
 
-    def _fetch_from(self, broker: int, partitions: set[TopicPartition], wait_s: float, count: int) -> list[Acquired]:
+    def _fetch_from(
+        self, broker: int, partitions: set[TopicPartition], wait_s: float, count: int
+    ) -> list[AcquiredRecords]:
         session, make = self._sessions.setdefault(broker, _Session()), ShareFetchRequest
         request = make(
             max_wait_ms=round(wait_s * 1000),
@@ -210,7 +212,7 @@ class ShareConsumer:
         names = {topic_id: name for name, topic_id in self._ids.items()}
         answers = [(names.get(topic.topic_id, ""), each) for topic in response.responses for each in topic.partitions]
         found = [
-            Acquired(TopicPartition(name, each.partition_index), _joined(each.records), each.acquired_records)
+            AcquiredRecords(TopicPartition(name, each.partition_index), _joined(each.records), each.acquired_records)
             for name, each in answers
             if name and each.acquired_records
         ]
@@ -219,14 +221,14 @@ class ShareConsumer:
             if each.error_code:
                 self._leaders = None
                 if not found:
-                    raise Refused(each.error_code, each.error_message, "read", topic=name, group=self._group)
+                    raise RefusedError(each.error_code, each.error_message, "read", topic=name, group=self._group)
         return found
 
     def _ask(self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, answer: type[R]) -> R:
         """Sends a request in the broker's session. A failure ends the session."""
         session = self._sessions.pop(broker, None)
         if session is None:
-            raise Refused(ErrorCode.SHARE_SESSION_NOT_FOUND)
+            raise RefusedError(ErrorCode.SHARE_SESSION_NOT_FOUND)
         request.group_id, request.member_id, request.share_session_epoch = self._group, self.member_id, session.epoch
         response = self._client.ask(request, answer, broker)
         check(response.error_code, response.error_message, "read", group=self._group)
@@ -238,7 +240,7 @@ class ShareConsumer:
         return {self._ids[topic]: numbers for topic, numbers in by_topic(partitions).items()}
 
 
-def _may_pass(error: Refused) -> bool:
+def _may_pass(error: RefusedError) -> bool:
     return error.is_passing or error.code in _BEGIN_AGAIN
 
 

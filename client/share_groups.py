@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from client.advice import command
 from client.client import Client, Node
-from client.errors import Refused, Unsupported, check
+from client.errors import RefusedError, UnsupportedApiError, check
 from client.groups import SHARE, Group, Member, Position
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, by_topic
@@ -28,16 +28,16 @@ def where_served() -> Iterator[None]:
     """Names the cause where a cluster lacks the APIs of share groups, or has them turned off."""
     try:
         yield
-    except (Unsupported, Refused) as error:
-        if isinstance(error, Refused) and error.code != ErrorCode.UNSUPPORTED_VERSION:
+    except (UnsupportedApiError, RefusedError) as error:
+        if isinstance(error, RefusedError) and error.code != ErrorCode.UNSUPPORTED_VERSION:
             raise
-        raise Unsupported(
+        raise UnsupportedApiError(
             "The cluster has no share groups: they need Barnabas or Apache Kafka 4.1 or later, and the feature "
             f"share.version (`{command('cluster', 'upgrade')}`)"
         ) from error
 
 
-def described(client: Client, coordinator: Node, group: str) -> Group:
+def describe_once(client: Client, coordinator: Node, group: str) -> Group:
     """It is one attempt. Raises Refused with GROUP_ID_NOT_FOUND for a group of another type."""
     request = ShareGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, ShareGroupDescribeResponse).groups

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from client.client import Client, Node
 from client.errors import check
-from client.groups import CLASSIC, STREAMS, Group, Member, Task, Tasks, Topology, Worker
+from client.groups import CLASSIC, STREAMS, Group, Member, StreamsMember, Task, Tasks, Topology
 from client.offsets import leaders
 from protocol.ids import TopicPartition
 from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest, StreamsGroupDescribeResponse
 
 
-def described(client: Client, coordinator: Node, group: str) -> Group:
+def describe_once(client: Client, coordinator: Node, group: str) -> Group:
     """It is one attempt. Raises Refused with GROUP_ID_NOT_FOUND for a group of another type."""
     request = StreamsGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, StreamsGroupDescribeResponse).groups
@@ -51,7 +51,7 @@ def _member(found: StreamsGroupDescribeResponse.Member, topology: Topology) -> M
         _partitions(target.active, topology.inputs, topology.partitions),
         topology.sources,
         CLASSIC if found.is_classic else STREAMS,
-        Worker(found.process_id, found.topology_epoch, tasks, target),
+        StreamsMember(found.process_id, found.topology_epoch, tasks, target),
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterView
-from client.errors import Refused, Unsupported, check
+from client.errors import RefusedError, UnsupportedApiError, check
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -67,7 +67,7 @@ def topic_names(client: Client) -> list[str]:
 
 def all_topics(client: Client) -> list[Topic]:
     """Returns all topics with their partitions, in order, by one request."""
-    topics = client.retry(lambda: _described_at_once(client, None))
+    topics = client.retry(lambda: _describe_by_metadata(client, None))
     return sorted(topics, key=lambda topic: topic.name)
 
 
@@ -90,14 +90,14 @@ def describe_topics(client: Client, names: Sequence[str], page_partitions: int =
 
     def attempt() -> list[Topic]:
         try:
-            return _described_in_pages(client, names, page_partitions)
-        except Unsupported:
-            return _described_at_once(client, names)
+            return _describe_in_pages(client, names, page_partitions)
+        except UnsupportedApiError:
+            return _describe_by_metadata(client, names)
 
     return client.retry(attempt)
 
 
-def _described_in_pages(client: Client, names: Sequence[str], page_partitions: int) -> list[Topic]:
+def _describe_in_pages(client: Client, names: Sequence[str], page_partitions: int) -> list[Topic]:
     from protocol.messages.describe_topic_partitions import (
         DescribeTopicPartitionsRequest,
         DescribeTopicPartitionsResponse,
@@ -133,7 +133,7 @@ def _described_in_pages(client: Client, names: Sequence[str], page_partitions: i
         )
 
 
-def _described_at_once(client: Client, names: Sequence[str] | None) -> list[Topic]:
+def _describe_by_metadata(client: Client, names: Sequence[str] | None) -> list[Topic]:
     """Returns what topics are, or what all are that are there."""
     wanted = None if names is None else [MetadataRequest.MetadataRequestTopic(name=name) for name in names]
     response = client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse)
@@ -181,7 +181,7 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
     while True:
         try:
             return client.retry(attempt), creates
-        except Refused as error:
+        except RefusedError as error:
             # Apache Kafka says so, too, while it makes the topic.
             if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or time.monotonic() > until:
                 raise

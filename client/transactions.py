@@ -45,7 +45,7 @@ class Transaction(NamedTuple):
     partitions: list[TopicPartition]
 
 
-class Open(NamedTuple):
+class OpenTransaction(NamedTuple):
     """A transaction as a partition knows it that waits for its end."""
 
     partition: TopicPartition
@@ -101,10 +101,10 @@ def describe_transaction(client: Client, transactional_id: str) -> Transaction:
     return client.retry(attempt)
 
 
-def open_transactions(client: Client, topics: Collection[str]) -> list[Open]:
+def open_transactions(client: Client, topics: Collection[str]) -> list[OpenTransaction]:
     """Returns the transactions for whose end the partitions of topics wait, as their leaders tell."""
 
-    def attempt() -> list[Open]:
+    def attempt() -> list[OpenTransaction]:
         by_leader: dict[int, list[TopicPartition]] = {}
         for partition, leader in leaders(client, topics).items():
             if leader is not None:
@@ -114,7 +114,7 @@ def open_transactions(client: Client, topics: Collection[str]) -> list[Open]:
     return client.retry(attempt)
 
 
-def open_at(client: Client, leader: int, partitions: Iterable[TopicPartition]) -> list[Open]:
+def open_at(client: Client, leader: int, partitions: Iterable[TopicPartition]) -> list[OpenTransaction]:
     """Returns the transactions for whose end partitions wait that one broker leads."""
     topics: dict[str, DescribeProducersRequest.TopicRequest] = {}
     for topic, number in sorted(partitions):
@@ -123,7 +123,7 @@ def open_at(client: Client, leader: int, partitions: Iterable[TopicPartition]) -
     if not topics:
         return []
     response = client.ask(DescribeProducersRequest(topics=list(topics.values())), DescribeProducersResponse, leader)
-    found: list[Open] = []
+    found: list[OpenTransaction] = []
     for answered in response.topics:
         for each in answered.partitions:
             check(each.error_code, each.error_message, "read", topic=answered.name)
@@ -131,9 +131,11 @@ def open_at(client: Client, leader: int, partitions: Iterable[TopicPartition]) -
     return found
 
 
-def _open_in(partition: TopicPartition, producers: Iterable[DescribeProducersResponse.ProducerState]) -> list[Open]:
+def _open_in(
+    partition: TopicPartition, producers: Iterable[DescribeProducersResponse.ProducerState]
+) -> list[OpenTransaction]:
     return [
-        Open(
+        OpenTransaction(
             partition,
             each.current_txn_start_offset,
             each.producer_id,
@@ -146,7 +148,7 @@ def _open_in(partition: TopicPartition, producers: Iterable[DescribeProducersRes
     ]
 
 
-def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> list[Open]:
+def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> list[OpenTransaction]:
     """Returns the transactions that nobody will end, of those with no record since a time."""
     candidates = [each for each in open_transactions(client, topics) if each.last_ms < before_ms]
     if not candidates:
@@ -159,11 +161,11 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
     return sorted({*found} & {*open_transactions(client, {each.partition.topic for each in found})})
 
 
-def hanging(candidates: Sequence[Open], known: Mapping[int, Transaction]) -> list[Open]:
+def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transaction]) -> list[OpenTransaction]:
     """Returns those of the open transactions whose coordinators do not count the partition among theirs. `known` has
     what coordinators say, by the id of the producer."""
 
-    def is_awaited(each: Open) -> bool:
+    def is_awaited(each: OpenTransaction) -> bool:
         found = known.get(each.producer_id)
         return (
             found is not None
@@ -175,7 +177,7 @@ def hanging(candidates: Sequence[Open], known: Mapping[int, Transaction]) -> lis
     return [each for each in candidates if not is_awaited(each)]
 
 
-def abort_open(client: Client, transaction: Open) -> None:
+def abort_open(client: Client, transaction: OpenTransaction) -> None:
     """Ends a transaction in one partition, past its coordinator. What it wrote there counts as not written."""
     from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 

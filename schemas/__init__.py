@@ -11,11 +11,19 @@ from collections.abc import Mapping
 from importlib import import_module
 from types import MappingProxyType
 
-from schemas.errors import InvalidSchema, InvalidValue, MissingReference, shown
-from schemas.limits import check_size, refusing
+from schemas.errors import InvalidSchemaError, InvalidValueError, MissingReferenceError, shown
+from schemas.limits import check_size, translate_limit_errors
 from schemas.schema import Incompatibility, Schema
 
-__all__ = ["SCHEMA_TYPES", "Incompatibility", "InvalidSchema", "InvalidValue", "MissingReference", "Schema", "parse"]
+__all__ = [
+    "SCHEMA_TYPES",
+    "Incompatibility",
+    "InvalidSchemaError",
+    "InvalidValueError",
+    "MissingReferenceError",
+    "Schema",
+    "parse",
+]
 
 _CLASSES = {
     "AVRO": ("schemas.avro.schema", "AvroSchema"),
@@ -35,12 +43,12 @@ def parse(
     default of the wrong type.
     """
     if schema_type not in _CLASSES:
-        raise InvalidSchema(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
+        raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
     for name, reference in references.items():
         if reference.schema_type != schema_type:
-            raise InvalidSchema(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
+            raise InvalidSchemaError(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
     module, name = _CLASSES[schema_type]
-    with refusing(InvalidSchema):
+    with translate_limit_errors(InvalidSchemaError):
         check_size(len(text), "schema")
         schema: Schema = getattr(import_module(module), name)(text.removeprefix("\ufeff"), references, stored)
         check_size(len(schema.text), "print of the schema")

@@ -10,11 +10,11 @@ _SHORT.maxstring = _SHORT.maxother = _SHOWN_CHARACTERS
 _SHORT.maxlevel = 2
 
 
-class InvalidSchema(ValueError):
+class InvalidSchemaError(ValueError):
     """A text is not a schema of its language, or is beyond a limit."""
 
 
-class MissingReference(InvalidSchema):
+class MissingReferenceError(InvalidSchemaError):
     """A schema uses a type or a file that none of its references has."""
 
     def __init__(self, sentence: str, name: str) -> None:
@@ -22,11 +22,11 @@ class MissingReference(InvalidSchema):
         self.name = name
 
 
-class InvalidValue(ValueError):
+class InvalidValueError(ValueError):
     """A value or its bytes do not fit the schema, or are beyond a limit."""
 
 
-class Misfit(Exception):
+class MismatchError(Exception):
     """A part of a value does not fit its schema. It becomes an InvalidValue, unless another branch of a union fits.
 
     It gathers its path on the way up and is put into words last, so values that fit pay for neither.
@@ -37,7 +37,7 @@ class Misfit(Exception):
         self._value = value
         self.steps: list[str | int] = []
 
-    def at(self, step: str | int) -> Misfit:
+    def at(self, step: str | int) -> MismatchError:
         self.steps.append(step)
         return self
 

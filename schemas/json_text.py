@@ -13,8 +13,8 @@ from typing import Any, NoReturn, Self
 
 import msgspec
 
-from schemas.errors import InvalidSchema, shown
-from schemas.limits import MAX_CONTAINERS, MAX_DEPTH, OverLimit, check_depth
+from schemas.errors import InvalidSchemaError, shown
+from schemas.limits import MAX_CONTAINERS, MAX_DEPTH, LimitExceededError, check_depth
 
 # It also matches a string without an end, so that no text is scanned twice.
 _STRING = r'"(?:[^"\\]++|\\.)*+"?'
@@ -81,29 +81,29 @@ def check_nesting(text: str, subject: str, max_containers: int) -> None:
     brackets = _ALL_BUT_BRACKETS.sub("", text)
     check_depth(max(accumulate(map(_STEPS.__getitem__, brackets)), default=0), subject)
     if len(brackets) > 2 * max_containers:
-        raise OverLimit(f"The {subject} has more than the limit of {max_containers:,} objects and arrays.")
+        raise LimitExceededError(f"The {subject} has more than the limit of {max_containers:,} objects and arrays.")
 
 
 def load(text: str, fraction: Callable[[str], Number], non_finite: bool = False) -> Any:
     """Reads the JSON of a schema. `fraction` says how the language keeps numbers that are not integers."""
     if not text.strip():
-        raise InvalidSchema("The schema is empty.")
+        raise InvalidSchemaError("The schema is empty.")
     check_nesting(text, "schema", MAX_CONTAINERS)
     try:
         return json.loads(text, parse_float=fraction, parse_constant=Number if non_finite else _refuse_constant)
     except json.JSONDecodeError as error:
         cause = error.msg.removesuffix(" at").removesuffix(" starting")
-        raise InvalidSchema(
+        raise InvalidSchemaError(
             f"The schema is not JSON: {cause[0].lower()}{cause[1:]} at line {error.lineno}, column {error.colno}."
         ) from None
-    except InvalidSchema:
+    except InvalidSchemaError:
         raise
     except (ValueError, ArithmeticError):
-        raise InvalidSchema("The schema has a number with too many digits.") from None
+        raise InvalidSchemaError("The schema has a number with too many digits.") from None
 
 
 def _refuse_constant(name: str) -> NoReturn:
-    raise InvalidSchema(f"The schema is not JSON: {name} needs quotes.")
+    raise InvalidSchemaError(f"The schema is not JSON: {name} needs quotes.")
 
 
 def _digits(number: Number) -> object:
@@ -117,7 +117,7 @@ def dump(value: Any) -> str:
     try:
         text = _ENCODER.encode(value).decode()
     except UnicodeEncodeError as error:
-        raise InvalidSchema(f"The schema has half of a surrogate pair in {shown(error.object)}.") from None
+        raise InvalidSchemaError(f"The schema has half of a surrogate pair in {shown(error.object)}.") from None
     if "\\u00" not in text:
         return text
     return _ESCAPE.sub(lambda found: f"\\u{found[1].upper()}" if found[1] else found[0], text)

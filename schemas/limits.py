@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import Any, TypeAlias, TypeVar
 
-from schemas.errors import Misfit, shown
+from schemas.errors import MismatchError, shown
 
 # A schema is one record of `_schemas`, and Kafka's default for a record is half of this.
 MAX_SCHEMA_CHARACTERS = 2 * 1024 * 1024
@@ -26,15 +26,15 @@ MAX_VALUE_PARTS = 1_000_000
 # An object or an array takes more memory than a number, and it may take no bytes at all.
 CONTAINER_PARTS = 4
 # A long name is one byte or none in the data, but it is repeated in the JSON.
-CHARACTERS_A_PART = 32
+CHARACTERS_PER_PART = 32
 
 T = TypeVar("T")
 # A recursive function as a generator: it yields each call of its own kind and is sent the result. `finish` runs it.
 Walk: TypeAlias = Generator[Any, Any, T]
 
 
-class OverLimit(Exception):
-    """Work has met a limit. `refusing` turns it into the error that the caller expects."""
+class LimitExceededError(Exception):
+    """Work has met a limit. `translate_limit_errors` turns it into the error that the caller expects."""
 
 
 class Budget:
@@ -49,7 +49,7 @@ class Budget:
     def spend(self, steps: int = 1) -> None:
         self._left -= steps
         if self._left < 0:
-            raise OverLimit(self._refusal)
+            raise LimitExceededError(self._refusal)
 
 
 def comparison_budget() -> Budget:
@@ -62,30 +62,32 @@ def value_budget() -> Budget:
 
 def check_depth(depth: int, subject: str) -> None:
     if depth > MAX_DEPTH:
-        raise OverLimit(f"The {subject} is nested deeper than the limit of {MAX_DEPTH} levels.")
+        raise LimitExceededError(f"The {subject} is nested deeper than the limit of {MAX_DEPTH} levels.")
 
 
 def check_size(characters: int, subject: str) -> None:
     if characters > MAX_SCHEMA_CHARACTERS:
-        raise OverLimit(f"The {subject} is longer than the limit of {MAX_SCHEMA_CHARACTERS:,} characters.")
+        raise LimitExceededError(f"The {subject} is longer than the limit of {MAX_SCHEMA_CHARACTERS:,} characters.")
 
 
 def checked_name(name: str) -> str:
     if len(name) > MAX_NAME_CHARACTERS:
-        raise OverLimit(f"The name {shown(name)} is longer than the limit of {MAX_NAME_CHARACTERS} characters.")
+        raise LimitExceededError(
+            f"The name {shown(name)} is longer than the limit of {MAX_NAME_CHARACTERS} characters."
+        )
     return name
 
 
 def check_definitions(count: int) -> None:
     if count > MAX_DEFINITIONS:
-        raise OverLimit(f"The schema has more than the limit of {MAX_DEFINITIONS:,} definitions.")
+        raise LimitExceededError(f"The schema has more than the limit of {MAX_DEFINITIONS:,} definitions.")
 
 
 @contextmanager
-def refusing(error: type[Exception]) -> Iterator[None]:
+def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
     try:
         yield
-    except (OverLimit, Misfit) as over:
+    except (LimitExceededError, MismatchError) as over:
         raise error(str(over)) from None
     except RecursionError:
         # Libraries take more frames a level than this room does, and the caller may have used many already.

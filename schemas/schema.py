@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple, Self
 
-from schemas.errors import InvalidSchema, InvalidValue
-from schemas.limits import MAX_INCOMPATIBILITIES, MAX_REFERENCES, OverLimit, refusing
+from schemas.errors import InvalidSchemaError, InvalidValueError
+from schemas.limits import MAX_INCOMPATIBILITIES, MAX_REFERENCES, LimitExceededError, translate_limit_errors
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +50,12 @@ class Schema(ABC):
 
     def normalized(self) -> str:
         """The print under `normalize=true`."""
-        with refusing(InvalidSchema):
+        with translate_limit_errors(InvalidSchemaError):
             return self._normalized()
 
     def formatted(self, format: str | None) -> str:
         """The print under `format=`. As in Confluent's registry, a format that the language lacks gives `text`."""
-        with refusing(InvalidSchema):
+        with translate_limit_errors(InvalidSchemaError):
             return self._formatted((format or "").strip().lower())
 
     def incompatibilities(
@@ -73,9 +73,9 @@ class Schema(ABC):
             )
             return [Incompatibility("SCHEMA_TYPE_CHANGED", "Incompatible because of different schema type", sentence)]
         try:
-            with refusing(OverLimit):
+            with translate_limit_errors(LimitExceededError):
                 return self._incompatibilities(writer, sides, lenient)[:MAX_INCOMPATIBILITIES]
-        except OverLimit as over:
+        except LimitExceededError as over:
             return [
                 Incompatibility("LIMIT_EXCEEDED", f"{{errorType:'LIMIT_EXCEEDED', description:'{over}'}}", str(over))
             ]
@@ -86,7 +86,7 @@ class Schema(ABC):
         `message` names the Protobuf message; the default is the first. Avro takes plain JSON and Avro's JSON encoding.
         Where a value can be read as either, `avro_json` says that it is the latter.
         """
-        with refusing(InvalidValue):
+        with translate_limit_errors(InvalidValueError):
             return self._encode(value, message, avro_json)
 
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
@@ -95,7 +95,7 @@ class Schema(ABC):
         `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
         branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
         """
-        with refusing(InvalidValue):
+        with translate_limit_errors(InvalidValueError):
             return self._decode(bytes(data), avro_json)
 
     def message_of(self, data: bytes) -> str | None:
@@ -114,7 +114,7 @@ class Schema(ABC):
             elif name not in seen:
                 seen.add(name)
                 if len(seen) > MAX_REFERENCES:
-                    raise InvalidSchema(f"The schema has more than the limit of {MAX_REFERENCES:,} references.")
+                    raise InvalidSchemaError(f"The schema has more than the limit of {MAX_REFERENCES:,} references.")
                 stack.append((name, schema, True))
                 stack += [(*each, False) for each in reversed(schema.references.items())]
         return found

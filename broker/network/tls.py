@@ -18,7 +18,7 @@ from contextlib import suppress
 from typing import Any, Final, Protocol, cast
 
 from client.credentials.errors import AuthenticationError
-from client.credentials.handshakes import why_no_handshake
+from client.credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
 UNSHAKEN_BYTES_MAX: Final = 256 * 1024
@@ -156,7 +156,7 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._flush()
             return
         except ssl.SSLError as error:
-            self._fail(why_no_handshake(error, is_server=self._is_server))
+            self._fail(describe_handshake_error(error, is_server=self._is_server))
             return
         self._is_secured = True
         self._flush()
@@ -197,7 +197,7 @@ class TlsTransport(asyncio.BufferedProtocol):
                 except ssl.SSLWantReadError:
                     continue  # There was only a part of a record.
                 except ssl.SSLError as error:
-                    problem = why_no_handshake(error, is_server=self._is_server)
+                    problem = describe_handshake_error(error, is_server=self._is_server)
                     break
                 if not count:
                     problem = _NO_MORE

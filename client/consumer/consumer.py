@@ -14,13 +14,13 @@ from typing import Final, NamedTuple, TypeVar
 
 from client.addresses import Address
 from client.client import Client
-from client.consumer.backlog import Backlog, Look, Room
+from client.consumer.fetch_buffer import FetchBuffer, MemoryBudget, PollResult
 from client.consumer.subscription import Subscription
-from client.errors import ClientError, Refused, Unreachable
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.groups import CONSUMER, Position, commit, committed
-from client.membership import Application, Membership
+from client.membership import JoinOptions, Membership
 from client.offsets import EARLIEST, LATEST, UNKNOWN, list_offsets
-from client.reader import How, Reader
+from client.reader import FetchConfig, Reader
 from client.settings import Settings
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -57,7 +57,7 @@ class ConsumerSettings(NamedTuple):
     heartbeat_s: float = 1.0
 
 
-class IllegalState(ClientError):
+class IllegalStateError(ClientError):
     """The call does not fit the consumer's subscription or assignment."""
 
 
@@ -69,16 +69,16 @@ class Consumer:
         addresses: Sequence[Address],
         of_client: Settings,
         settings: ConsumerSettings,
-        room: Room,
+        budget: MemoryBudget,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._client = client = Client(addresses, of_client)
         self._patient = Client(addresses, of_client._replace(request_timeout_s=JOIN_S))
         self._settings = settings
         self._clock = clock
-        how = How(FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed)
-        self._reader = Reader(client, how, self._hear, clock)
-        self._backlog = Backlog(self._reader, _PLACES[settings.auto_offset_reset], room)
+        how = FetchConfig(FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed)
+        self._reader = Reader(client, how, self._note_failure, clock)
+        self._buffer = FetchBuffer(self._reader, _PLACES[settings.auto_offset_reset], budget)
         self._membership = self._new_membership()
         self._subscription: Subscription | None = None
         self._must_join = False
@@ -105,7 +105,7 @@ class Consumer:
     def subscribe(self, topics: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
         """Replaces the subscription. The next `maintain` joins the group."""
         if self._subscription is None and self._assigned:
-            raise IllegalState("The consumer has assigned partitions, and cannot subscribe as well")
+            raise IllegalStateError("The consumer has assigned partitions, and cannot subscribe as well")
         if not topics and matches is None:
             self.unsubscribe()
             return
@@ -115,7 +115,7 @@ class Consumer:
     def assign(self, partitions: Collection[TopicPartition]) -> None:
         """Replaces the assignment of a consumer without a subscription."""
         if self._subscription is not None:
-            raise IllegalState("The consumer has a subscription, and cannot be assigned partitions as well")
+            raise IllegalStateError("The consumer has a subscription, and cannot be assigned partitions as well")
         self._commit_automatically()
         self._own(partitions)
         self._due["pause"] = 0.0
@@ -133,40 +133,40 @@ class Consumer:
     def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
         """Moves positions to offsets, and to times in milliseconds, EARLIEST or LATEST."""
         for partition in sorted({*offsets, *times} - {*self._assigned}):
-            raise self.trouble or IllegalState(f"No current assignment for partition {partition}")
+            raise self.trouble or IllegalStateError(f"No current assignment for partition {partition}")
         found = {partition: each.offset for partition, each in list_offsets(self._client, times).items()}
         late = dict.fromkeys((partition for partition, offset in found.items() if offset == UNKNOWN), LATEST)
         found |= {partition: each.offset for partition, each in list_offsets(self._client, late).items()}
         for partition in times.keys() - found.keys():
             if times[partition] >= 0:
-                raise Unreachable(f"The partition {partition} has no leader to ask for its offsets")
-        self._backlog.seek({**offsets, **times, **found})
+                raise UnreachableError(f"The partition {partition} has no leader to ask for its offsets")
+        self._buffer.seek({**offsets, **times, **found})
         self._due["pause"] = 0.0
 
-    def look(
+    def poll(
         self, convert: Callable[[TopicPartition, Record], T], timeout_s: float, min_bytes: int, max_bytes: int
-    ) -> Look[T]:
-        """Returns the next records, and leaves the positions before them. See `Look`.
+    ) -> PollResult[T]:
+        """Returns the next records, and leaves the positions before them. See `PollResult`.
 
         It waits for `min_bytes`. Without them it waits for the first record, and then while more keep coming."""
         if self._subscription is None and not self._assigned:
-            raise IllegalState("Consumer is not subscribed to any topics or assigned any partitions")
+            raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
         deadline = self._clock() + timeout_s
         while True:
-            look = Look(convert, max_bytes)
-            if self.trouble is None or isinstance(self.trouble, Unreachable):
-                self._fill(look, deadline, min_bytes)
-                self._backlog.settle()
-            if look.items or look.is_full:
-                return look
-            if failure := look.failure or self.trouble or self._long_silence():
+            result = PollResult(convert, max_bytes)
+            if self.trouble is None or isinstance(self.trouble, UnreachableError):
+                self._fill(result, deadline, min_bytes)
+                self._buffer.settle()
+            if result.items or result.is_full:
+                return result
+            if failure := result.failure or self.trouble or self._long_silence():
                 raise failure
             if self._clock() >= deadline:
-                return look
+                return result
 
-    def advance(self, look: Look[T]) -> None:
+    def advance(self, result: PollResult[T]) -> None:
         """Takes the records of a look as delivered."""
-        self._backlog.advance(look)
+        self._buffer.advance(result)
 
     def commit(
         self, offsets: Mapping[TopicPartition, int] | None = None, metadata: Mapping[TopicPartition, str] | None = None
@@ -176,12 +176,12 @@ class Consumer:
         member = self._membership.member_id, self._membership.generation
         try:
             commit(self._client, self._settings.group, positions if offsets is None else offsets, member, metadata)
-        except Refused as error:
+        except RefusedError as error:
             if error.code not in _FENCED:
                 raise
             self._due["heartbeat"] = 0.0
             cause = "has other members" if self._subscription is None else "is rebalancing: read, and commit again"
-            raise IllegalState(f"Nothing was committed, because the group {cause}") from None
+            raise IllegalStateError(f"Nothing was committed, because the group {cause}") from None
         if offsets is None:
             self._committed = positions
 
@@ -206,7 +206,7 @@ class Consumer:
 
     def _new_membership(self) -> Membership:
         session_ms = self._settings.session_timeout_ms
-        application = Application(self._settings.group, None, CONSUMER, "", b"", session_ms, REBALANCE_MS)
+        application = JoinOptions(self._settings.group, None, CONSUMER, "", b"", session_ms, REBALANCE_MS)
         return Membership(application, self._client, self._patient)
 
     def _next_due(self) -> float:
@@ -239,7 +239,7 @@ class Consumer:
     def _heartbeat(self) -> None:
         try:
             self._client.retry(self._membership.heartbeat)
-        except Refused as error:
+        except RefusedError as error:
             if error.code not in _FENCED:
                 raise
             self._must_join = True
@@ -250,21 +250,21 @@ class Consumer:
         self._commit_automatically()
         member_id, generation = self._membership.member_id, self._membership.generation
         with self._patient:
-            partitions = self._joined(subscription)
+            partitions = self._join_with_retries(subscription)
         if self._membership.member_id != member_id or self._membership.generation > generation + 1:
             self._own(())  # Another member may have read them in between.
         self._own(partitions)
         self._must_join = False
 
-    def _joined(self, subscription: Subscription) -> list[TopicPartition]:
+    def _join_with_retries(self, subscription: Subscription) -> list[TopicPartition]:
         """`Client.retry` cannot do this: one attempt may take longer than it allows for all."""
         failures = 0
         while True:
             try:
                 return subscription.join(self._membership)
-            except (Unreachable, Refused) as error:
+            except (UnreachableError, RefusedError) as error:
                 failures += 1
-                is_passing = not isinstance(error, Refused) or error.is_passing or error.code in _FENCED
+                is_passing = not isinstance(error, RefusedError) or error.is_passing or error.code in _FENCED
                 # An error with a cause of this kind has been retried already.
                 if not is_passing or failures >= JOINS_MAX or isinstance(error.__cause__, ClientError):
                     raise
@@ -272,17 +272,17 @@ class Consumer:
 
     def _own(self, partitions: Collection[TopicPartition]) -> None:
         self._assigned = sorted(set(partitions))
-        for partition in self._backlog.positions().keys() - self._assigned:
-            self._backlog.drop(partition)
+        for partition in self._buffer.positions().keys() - self._assigned:
+            self._buffer.drop(partition)
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
         """Starts new partitions at the group's offsets, or else as `auto_offset_reset` says."""
-        new = set(self._assigned) - self._backlog.positions().keys()
+        new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
             return
         stored = {each: position.offset for each, position in self.committed().items()}
-        self._backlog.seek({each: stored[each] for each in new & stored.keys()})
+        self._buffer.seek({each: stored[each] for each in new & stored.keys()})
         self._committed |= {each: stored[each] for each in new & stored.keys()}
         self.seek({}, {each: self._reset_of(each) for each in new - stored.keys()})
 
@@ -291,11 +291,13 @@ class Consumer:
             return EARLIEST  # All its records were written after the subscription.
         place = _PLACES[self._settings.auto_offset_reset]
         if place is None:
-            raise IllegalState(f"The group has no offset for {partition}, and auto.offset.reset is none: seek to one")
+            raise IllegalStateError(
+                f"The group has no offset for {partition}, and auto.offset.reset is none: seek to one"
+            )
         return place
 
     def _positions(self) -> dict[TopicPartition, int]:
-        return {partition: offset for partition, offset in self._backlog.positions().items() if offset >= 0}
+        return {partition: offset for partition, offset in self._buffer.positions().items() if offset >= 0}
 
     def _commit_automatically(self) -> None:
         """After a failure the records are delivered again, or a later commit covers them."""
@@ -303,28 +305,28 @@ class Consumer:
             with suppress(ClientError):
                 self.commit()
 
-    def _fill(self, look: Look[T], deadline: float, min_bytes: int) -> None:
+    def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> None:
         """Ends early if the partitions change meanwhile."""
-        self._backlog.begin(look)
-        partitions = self._backlog.positions().keys()
+        self._buffer.begin(result)
+        partitions = self._buffer.positions().keys()
         end, count = deadline, 0
-        while not look.is_full and not 0 < min_bytes <= look.size:
-            if min_bytes <= 0 and (len(look.items) > count or (look.failure and end == deadline)):
-                end, count = min(deadline, self._clock() + QUIET_S), len(look.items)
-            if self._backlog.fetch(look, max(min(end, self._next_due()) - self._clock(), 0.0)):
+        while not result.is_full and not 0 < min_bytes <= result.size:
+            if min_bytes <= 0 and (len(result.items) > count or (result.failure and end == deadline)):
+                end, count = min(deadline, self._clock() + QUIET_S), len(result.items)
+            if self._buffer.fetch(result, max(min(end, self._next_due()) - self._clock(), 0.0)):
                 self._silence = None
-            if self._clock() >= (end if len(look.items) == count else deadline):
+            if self._clock() >= (end if len(result.items) == count else deadline):
                 return
             generation = self._membership.generation
             self.maintain()
-            if self._membership.generation != generation or self._backlog.positions().keys() != partitions:
-                look.discard()
+            if self._membership.generation != generation or self._buffer.positions().keys() != partitions:
+                result.discard()
                 return
 
-    def _hear(self, cause: str) -> None:
+    def _note_failure(self, cause: str) -> None:
         self._silence = (self._clock() if self._silence is None else self._silence[0], cause)
 
-    def _long_silence(self) -> Unreachable | None:
+    def _long_silence(self) -> UnreachableError | None:
         if self._silence is None or self._clock() - self._silence[0] < SILENCE_S:
             return None
-        return Unreachable(self._silence[1])
+        return UnreachableError(self._silence[1])

@@ -39,7 +39,7 @@ class Subscription:
 
     def has_changed(self) -> bool:
         """Looks at the topics, and returns whether the group must assign them again. Raises ClientError."""
-        before, self._counts = self._counts, self._client.retry(self._asked)
+        before, self._counts = self._counts, self._client.retry(self._fetch_partition_counts)
         if self._first_counts is None:
             self._first_counts = self._counts
         return before != self._counts
@@ -62,7 +62,7 @@ class Subscription:
             self._counts = {}  # A topic has just begun to match, so the next look starts another round.
         return {member: _assignment(share) for member, share in shares.items()}
 
-    def _asked(self) -> dict[str, int]:
+    def _fetch_partition_counts(self) -> dict[str, int]:
         named = [MetadataRequest.MetadataRequestTopic(name=name) for name in {*self.topics, *self._of_others}]
         request = MetadataRequest(topics=named if self._matches is None else None, allow_auto_topic_creation=False)
         found = {each.name or "": each for each in self._client.ask(request, MetadataResponse).topics}

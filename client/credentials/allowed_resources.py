@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote, urlsplit
 
 from client.credentials.errors import CredentialsError
-from client.credentials.handshakes import why_no_handshake
+from client.credentials.handshakes import describe_handshake_error
 
 if TYPE_CHECKING:
     from client.credentials.stores import ReadFile
@@ -84,7 +84,7 @@ def fetch(
         response = connection.getresponse()
         answer = response.read(ANSWER_BYTES_MAX + 1)
     except ssl.SSLError as error:
-        raise OSError(f"{parts.netloc}: {why_no_handshake(error, is_server=False)}") from None
+        raise OSError(f"{parts.netloc}: {describe_handshake_error(error, is_server=False)}") from None
     except http.client.HTTPException as error:
         raise OSError(f"{parts.netloc} does not speak HTTP: {type(error).__name__}") from None
     finally:

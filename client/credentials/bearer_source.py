@@ -141,7 +141,7 @@ class BearerSource:
             from client.credentials.assertions import GRANT_TYPE, assertion_maker
 
             assertion = assertion_maker(sasl, self._now_ms)
-            return lambda: _asked(
+            return lambda: _request_token(
                 url, {"grant_type": GRANT_TYPE, "assertion": assertion(), **form}, headers, context, timeout_s
             )
         client_id = sasl.text(OAUTHBEARER, CLIENT_ID) or options.get("clientId")
@@ -151,7 +151,7 @@ class BearerSource:
         if (sasl.text(OAUTHBEARER, "sasl.oauthbearer.header.urlencode") or "").lower() == "true":
             client_id, secret = quote(client_id, safe=""), quote(secret, safe="")
         headers["Authorization"] = f"Basic {b64encode(f'{client_id}:{secret}'.encode()).decode()}"
-        return lambda: _asked(url, {"grant_type": "client_credentials", **form}, headers, context, timeout_s)
+        return lambda: _request_token(url, {"grant_type": "client_credentials", **form}, headers, context, timeout_s)
 
     def _own(self, options: Mapping[str, str]) -> Callable[[], str]:
         """Returns what makes tokens that nobody has signed."""
@@ -173,7 +173,7 @@ class BearerSource:
         return make
 
 
-def _asked(
+def _request_token(
     url: str, form: Mapping[str, str], headers: Mapping[str, str], new_context: NewContext, timeout_s: float
 ) -> str:
     """Returns the token that an issuer gives. Raises OSError, or ValueError if its answer holds none."""

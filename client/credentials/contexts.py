@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from tempfile import TemporaryFile
 from typing import IO, Final
 
-from client.credentials.authorities import name_authorities
 from client.credentials.ciphers import ciphers_of
+from client.credentials.client_ca_list import set_client_ca_list
 from client.credentials.errors import CredentialsError
 from client.credentials.host_names import ClientContext
 from client.credentials.stores import KEYSTORE, TRUSTSTORE, KeyEntry, Properties, Stores
@@ -45,7 +45,7 @@ def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
     if wanted != "none":
         _trust(context, stores.trusted)
         if stores.trusted is not None:
-            name_authorities(context, stores.trusted)
+            set_client_ca_list(context, stores.trusted)
     context.verify_mode = _CLIENT_AUTH[wanted]
     return context
 

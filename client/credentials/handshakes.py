@@ -25,7 +25,7 @@ _UNKNOWN_SIGNER: Final = frozenset({18, 19, 20, 21})
 """OpenSSL's codes for certificates that do not lead to one that is trusted."""
 
 
-def why_no_handshake(error: ssl.SSLError, *, is_server: bool) -> str:
+def describe_handshake_error(error: ssl.SSLError, *, is_server: bool) -> str:
     """Returns the cause in plain words, as half a sentence about the other side."""
     if isinstance(error, ssl.SSLCertVerificationError):
         whose = "the client's certificate" if is_server else "its certificate"

@@ -99,7 +99,7 @@ class _Reader:
         return taken
 
 
-def revealed(hidden: bytes, password: str) -> bytes:
+def decrypt_key(hidden: bytes, password: str) -> bytes:
     """Returns a private key in PKCS 8. It was hidden with a password: salt, hidden key, and a digest of both.
 
     Raises JksError."""

@@ -158,7 +158,7 @@ def _binary_entry(content: bytes, password: str, key_password: str | None, now_m
     found = _chosen(jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys, now_ms)
     if found is None:
         return None
-    key = jks.revealed(found.content, key_password or password) if is_jks else found.content
+    key = jks.decrypt_key(found.content, key_password or password) if is_jks else found.content
     return KeyEntry(pem.written(pem.PRIVATE_KEY, key), None, _as_pem(found.certificates))
 
 

@@ -8,7 +8,7 @@ import ssl
 from typing import Final
 
 from client.credentials.errors import CredentialsError
-from client.credentials.handshakes import why_no_handshake
+from client.credentials.handshakes import describe_handshake_error
 
 _TURNS_MAX: Final = 10
 
@@ -28,7 +28,7 @@ def check_handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str | 
             except ssl.SSLWantReadError:
                 waiting += 1
             except ssl.SSLError as error:
-                raise CredentialsError(why_no_handshake(error, is_server=end.server_side)) from None
+                raise CredentialsError(describe_handshake_error(error, is_server=end.server_side)) from None
         if not waiting:
             return
     raise CredentialsError("the TLS handshake does not end")

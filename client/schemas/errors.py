@@ -11,11 +11,11 @@ VERSION_NOT_FOUND: Final = 40402
 REFERENCE_EXISTS: Final = 42206
 
 
-class RegistryDown(ClientError):
+class RegistryUnavailableError(ClientError):
     """No address of the registry gave an answer of a registry."""
 
 
-class RegistryRefused(ClientError):
+class RegistryRefusedError(ClientError):
     """The registry answered with an error."""
 
     def __init__(self, status: int, code: int, message: str) -> None:
@@ -26,13 +26,13 @@ class RegistryRefused(ClientError):
         """The `error_code` of the answer."""
 
 
-class UnusableSchema(ClientError):
+class UnusableSchemaError(ClientError):
     """A schema cannot be parsed."""
 
 
-class Misfit(ClientError):
+class SerializationError(ClientError):
     """A value or a record does not fit its schema."""
 
 
-class NotJson(Misfit):
+class InvalidJsonError(SerializationError):
     """The text of a value is not JSON."""

@@ -14,7 +14,7 @@ import msgspec
 
 from client.schemas.access import Access
 from client.schemas.cache import Cache
-from client.schemas.errors import REFERENCE_EXISTS, RegistryDown, RegistryRefused, UnusableSchema
+from client.schemas.errors import REFERENCE_EXISTS, RegistryRefusedError, RegistryUnavailableError, UnusableSchemaError
 from client.schemas.transport import Transport
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ class _Id(msgspec.Struct):
     id: int
 
 
-class _Place(msgspec.Struct):
+class _SubjectVersion(msgspec.Struct):
     subject: str
     version: int
 
@@ -109,7 +109,7 @@ class Registry:
         """Returns the parsed schema of an id. Raises UnusableSchema, too."""
         schema = self._schemas.get(schema_id)
         if schema is None:
-            resolving = _Resolving(self)
+            resolving = _ReferenceResolver(self)
             schema = resolving.parsed(self.definition(schema_id))
             self._schemas.put(schema_id, schema, max(resolving.characters, LEAST_WEIGHT))
         return schema
@@ -122,11 +122,11 @@ class Registry:
         """Parses a schema, and fetches its references for that. Raises UnusableSchema, too.
 
         A schema that `is_new` must not have the faults that older registries accepted."""
-        return _Resolving(self).parsed(definition, is_new=is_new)
+        return _ReferenceResolver(self).parsed(definition, is_new=is_new)
 
     def places(self, schema_id: int) -> list[tuple[str, int]]:
         """Returns the subjects and versions that have an id."""
-        places = self._ask(list[_Place], "GET", f"/schemas/ids/{schema_id}/versions")
+        places = self._ask(list[_SubjectVersion], "GET", f"/schemas/ids/{schema_id}/versions")
         return sorted((each.subject, each.version) for each in places)
 
     def cluster_id(self) -> str | None:
@@ -156,7 +156,7 @@ class Registry:
         """Returns the version of the subject that has this schema, if there is one."""
         try:
             return self._ask(Version, "POST", _of(subject), _body(definition), normalize=normalize)
-        except RegistryRefused as error:
+        except RegistryRefusedError as error:
             if error.status == 404:
                 return None
             raise
@@ -178,7 +178,7 @@ class Registry:
         """Returns the compatibility level of the registry, or the subject's own; None if the subject has none."""
         try:
             return self._ask(_Config, "GET", _config(subject)).compatibility_level
-        except RegistryRefused as error:
+        except RegistryRefusedError as error:
             if error.status == 404 and subject is not None:
                 return None
             raise
@@ -193,17 +193,19 @@ class Registry:
         """A registry names only the version that is referred to, so this adds the versions that refer to it."""
         try:
             return self._ask(answer, "DELETE", path, permanent=permanent)
-        except RegistryRefused as error:
+        except RegistryRefusedError as error:
             referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
             if referred is None or not (names := self._referring(referred[1], referred[2], permanent)):
                 raise
-            raise RegistryRefused(error.status, error.code, f"{error} Delete {', '.join(names)} first.") from None
+            raise RegistryRefusedError(error.status, error.code, f"{error} Delete {', '.join(names)} first.") from None
 
     def _referring(self, subject: str, version: str, deleted: bool) -> list[str]:
         ids = self._ask(list[int], "GET", f"{_of(subject)}/versions/{version}/referencedby", deleted=deleted)
         paths = (f"/schemas/ids/{each}/versions" for each in ids[:NAMED_REFERRERS_MAX])
         places = (
-            each for path in paths for each in self._ask(list[_Place], "GET", path, subject=subject, deleted=deleted)
+            each
+            for path in paths
+            for each in self._ask(list[_SubjectVersion], "GET", path, subject=subject, deleted=deleted)
         )
         return [f"version {each.version} of '{each.subject}'" for each in places][:NAMED_REFERRERS_MAX]
 
@@ -213,10 +215,10 @@ class Registry:
         try:
             return msgspec.convert(found, answer)
         except msgspec.ValidationError as error:
-            raise RegistryDown(f"{self.url} does not answer as a Schema Registry does: {error}") from None
+            raise RegistryUnavailableError(f"{self.url} does not answer as a Schema Registry does: {error}") from None
 
 
-class _Resolving:
+class _ReferenceResolver:
     """Parses one schema with all its references, and fetches each of them once."""
 
     def __init__(self, registry: Registry) -> None:
@@ -226,14 +228,14 @@ class _Resolving:
         self.characters = 0
 
     def parsed(self, definition: Definition, depth: int = 0, *, is_new: bool = False) -> Schema:
-        from schemas import InvalidSchema, parse
+        from schemas import InvalidSchemaError, parse
 
         self.characters += len(definition.schema)
         references = self._references(definition.references or (), depth + 1)
         try:
             return parse(definition.schema_type, definition.schema, references, stored=not is_new)
-        except InvalidSchema as error:
-            raise UnusableSchema(str(error)) from None
+        except InvalidSchemaError as error:
+            raise UnusableSchemaError(str(error)) from None
 
     def _references(self, references: Sequence[Reference], depth: int) -> Mapping[str, Schema]:
         return {each.name: self._referred(each.subject, each.version, depth) for each in references}
@@ -241,13 +243,15 @@ class _Resolving:
     def _referred(self, subject: str, version: int, depth: int) -> Schema:
         if (subject, version) not in self._parsed:
             if depth > DEPTH_MAX or len(self._parsed) >= REFERENCES_MAX:
-                raise UnusableSchema(f"The schema has more than {REFERENCES_MAX} references, or {DEPTH_MAX} in a chain")
+                raise UnusableSchemaError(
+                    f"The schema has more than {REFERENCES_MAX} references, or {DEPTH_MAX} in a chain"
+                )
             self._parsed[subject, version] = None
             definition = self._registry.version(subject, version, deleted=version > 0)
             self._parsed[subject, version] = self.parsed(definition, depth)
         schema = self._parsed[subject, version]
         if schema is None:
-            raise UnusableSchema(f"The references of version {version} of {subject} lead back to it")
+            raise UnusableSchemaError(f"The references of version {version} of {subject} lead back to it")
         return schema
 
 

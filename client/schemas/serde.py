@@ -22,7 +22,7 @@ import msgspec
 
 from client.errors import ClientError
 from client.schemas.cache import Cache
-from client.schemas.errors import Misfit, NotJson, RegistryRefused, UnusableSchema
+from client.schemas.errors import InvalidJsonError, RegistryRefusedError, SerializationError, UnusableSchemaError
 from client.schemas.wire import HEAD_BYTES, framed, schema_id_in
 
 if TYPE_CHECKING:
@@ -90,24 +90,24 @@ class Serde:
             return None
         try:
             return self._decoded(data, schema_id, schema)
-        except Misfit:
+        except SerializationError:
             return None
 
     def read(self, data: bytes) -> Decoded:
         """Raises Misfit, or the errors of the registry."""
         schema_id = schema_id_in(data)
         if schema_id is None:
-            raise Misfit("it does not begin with a zero byte and a schema's id")
+            raise SerializationError("it does not begin with a zero byte and a schema's id")
         return self._decoded(data, schema_id, self.registry.schema(schema_id))
 
     def encode(self, value: Any, schema_id: int, message: str | None = None) -> bytes:
         """`message` names one of Protobuf's; else it is the first. Raises Misfit, or the errors of the registry."""
-        from schemas import InvalidValue
+        from schemas import InvalidValueError
 
         try:
             return framed(schema_id, self.registry.schema(schema_id).encode(value, message, avro_json=self._avro_json))
-        except InvalidValue as error:
-            raise Misfit(str(error)) from None
+        except InvalidValueError as error:
+            raise SerializationError(str(error)) from None
 
     def encode_json(self, text: bytes, schema_id: int, message: str | None = None) -> bytes:
         """Does the same with the text of a value. Avro's decimals keep all their digits."""
@@ -115,12 +115,12 @@ class Serde:
         return self.encode(value_of(text, is_exact=is_avro), schema_id, message)
 
     def _decoded(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
-        from schemas import InvalidValue
+        from schemas import InvalidValueError
 
         try:
             return Decoded(schema.decode(data[HEAD_BYTES:], avro_json=self._avro_json), schema_id, schema.schema_type)
-        except InvalidValue as error:
-            raise Misfit(f"it does not fit schema {schema_id}: {error}") from None
+        except InvalidValueError as error:
+            raise SerializationError(f"it does not fit schema {schema_id}: {error}") from None
 
     def _schema(self, schema_id: int, source: Hashable) -> Schema | None:
         schema = self.registry.cached(schema_id)
@@ -134,15 +134,17 @@ class Serde:
         try:
             return self.registry.schema(schema_id)
         except ClientError as error:
-            is_unknown = isinstance(error, RegistryRefused) and error.status == 404
-            if is_unknown or isinstance(error, UnusableSchema):
+            is_unknown = isinstance(error, RegistryRefusedError) and error.status == 404
+            if is_unknown or isinstance(error, UnusableSchemaError):
                 self._unknown_until.put(schema_id, now + PAUSE_S)
                 self._misses_paid.put(source, paid + MISS_S)
             else:
                 self._down_until = self._clock() + PAUSE_S
             if not is_unknown:
                 self._warn(
-                    UnusableSchema(f"Schema {schema_id}: {error}") if isinstance(error, UnusableSchema) else error
+                    UnusableSchemaError(f"Schema {schema_id}: {error}")
+                    if isinstance(error, UnusableSchemaError)
+                    else error
                 )
             return None
 
@@ -152,4 +154,4 @@ def value_of(text: bytes, *, is_exact: bool = False) -> Any:
     try:
         return (_EXACT if is_exact else _PLAIN).decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError, ArithmeticError) as error:
-        raise NotJson(f"it is not JSON in UTF-8 ({error})") from None
+        raise InvalidJsonError(f"it is not JSON in UTF-8 ({error})") from None

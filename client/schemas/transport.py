@@ -15,10 +15,10 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from client.credentials.errors import AuthenticationError, CredentialsError
-from client.credentials.handshakes import why_no_handshake
+from client.credentials.handshakes import describe_handshake_error
 from client.errors import ClientError
 from client.schemas.access import Access, basic
-from client.schemas.errors import RegistryDown, RegistryRefused
+from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
 CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 ANSWER_BYTES_MAX: Final = 64 << 20
@@ -85,7 +85,7 @@ class Transport:
             if failures:
                 self._endpoints = sorted(self._endpoints, key=lambda each: each != endpoint)
             return answer
-        raise RegistryDown(f"No answer from the Schema Registry at {'; '.join(failures)}")
+        raise RegistryUnavailableError(f"No answer from the Schema Registry at {'; '.join(failures)}")
 
     def close(self) -> None:
         with self._lock:
@@ -153,15 +153,15 @@ def _parsed(status: int, data: bytes) -> Any:
     if status == http.client.NO_CONTENT or (status == http.client.OK and answer is not None):
         return answer
     if isinstance(answer, dict) and isinstance(answer.get("error_code"), int):
-        raise RegistryRefused(status, answer["error_code"], str(answer.get("message", f"error {status}")))
+        raise RegistryRefusedError(status, answer["error_code"], str(answer.get("message", f"error {status}")))
     if status in (http.client.UNAUTHORIZED, http.client.FORBIDDEN):
-        raise RegistryRefused(status, status, f"The Schema Registry refuses the login (status {status})")
+        raise RegistryRefusedError(status, status, f"The Schema Registry refuses the login (status {status})")
     raise OSError(f"it answers with status {status}, and not as a Schema Registry does")
 
 
 def _cause(error: Exception) -> str:
     if isinstance(error, ssl.SSLError):
-        return why_no_handshake(error, is_server=False)
+        return describe_handshake_error(error, is_server=False)
     if isinstance(error, OSError):
         return error.strerror or str(error) or type(error).__name__
     return "it does not speak HTTP" if isinstance(error, http.client.HTTPException) else str(error)

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.client import Client, Node
-from client.errors import ClientError, NoBrokers, Unreachable
+from client.errors import ClientError, NoBrokersError, UnreachableError
 from client.escaping import escape
 from client.settings import Settings
 from commands.kafka.connecting import open_client
@@ -50,11 +50,11 @@ def _brokers(client: Client, servers: str) -> list[Node]:
         try:
             nodes = client.view().nodes
             return [nodes[node_id] for node_id in sorted(nodes)]
-        except NoBrokers:
+        except NoBrokersError:
             if time.monotonic() >= until:
                 raise
             time.sleep(PAUSE_S)
-        except Unreachable as error:
+        except UnreachableError as error:
             raise ClientError(f"Request METADATA failed on brokers [{servers}]: {error}") from error
 
 

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from client.client import Client
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from client.escaping import escape
 from client.groups import CONSUMER, DEAD, EMPTY, Group, describe_group
-from client.lag import reach_of
+from client.lag import describe_lag
 from commands.kafka.java_errors import exception
 from commands.kafka.options import Parsed
 from commands.kafka.tables import MISSING, Column, lines, print_apart
@@ -41,7 +41,7 @@ def describe(client: Client, names: Sequence[str], options: Parsed) -> None:
 def _described(client: Client, name: str) -> Group:
     try:
         return describe_group(client, name)
-    except Refused as error:
+    except RefusedError as error:
         if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
             raise
         raise ClientError(exception(error.code, f"Group {name} not found.")) from error
@@ -60,7 +60,7 @@ def _tell_state(group: Group) -> None:
 
 def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:
     rows: list[tuple[object, ...]] = []
-    for reach in reach_of(client, group):
+    for reach in describe_lag(client, group):
         position, member = reach.position, reach.member
         epoch = position.leader_epoch if position is not None and position.leader_epoch >= 0 else None
         rows.append(

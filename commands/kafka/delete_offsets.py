@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from client.client import Client
-from client.errors import Refused
+from client.errors import RefusedError
 from client.escaping import escape
 from client.groups import delete_offsets
 from client.offsets import leaders
@@ -25,7 +25,7 @@ def delete_and_report(client: Client, group: str, topics: Sequence[str]) -> None
     whole_error = 0
     try:
         codes = delete_offsets(client, group, wanted) if wanted else {}
-    except Refused as error:
+    except RefusedError as error:
         whole_error = error.code
         codes = dict.fromkeys(wanted, error.code)
     if whole_error:

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from client.any_group import describe_of_type
 from client.client import Client
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from client.escaping import escape
 from client.groups import CONSUMER, Group, Listing, delete_group, list_all_groups, list_groups
 from client.settings import Settings
@@ -142,7 +142,7 @@ class GroupTool(NamedTuple):
     def described(self, client: Client, name: str) -> Group:
         try:
             return describe_of_type(client, name, self.type)
-        except Refused as error:
+        except RefusedError as error:
             raise ClientError(exception(error.code, str(error))) from error
 
     def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
@@ -154,7 +154,7 @@ class GroupTool(NamedTuple):
             try:
                 delete_group(client, group)
             except ClientError as error:
-                failed[group] = exception(error.code) if isinstance(error, Refused) else str(error)
+                failed[group] = exception(error.code) if isinstance(error, RefusedError) else str(error)
         deleted = [each for each in groups if each not in failed]
         self._report(escape(separator.join(deleted)), failed)
         return deleted

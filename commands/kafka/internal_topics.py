@@ -11,7 +11,7 @@ from typing import Final
 
 from client.any_group import find_of_type
 from client.client import Client
-from client.errors import Refused
+from client.errors import RefusedError
 from client.escaping import escape
 from client.groups import STREAMS
 from client.topics import delete_topics
@@ -51,7 +51,7 @@ def delete(client: Client, group: str, topics: Iterable[str]) -> bool:
     for topic in topics:
         try:
             delete_topics(client, [topic])
-        except Refused as error:
+        except RefusedError as error:
             is_done = False
             print(f"\nError: Deleting internal topics for group '{escape(group)}' failed due to {escape(str(error))}")
     return is_done

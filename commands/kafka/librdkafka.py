@@ -19,7 +19,7 @@ from client.addresses import parse_addresses
 from client.advice import command
 from client.client import Client
 from client.credentials.outgoing import PLAINTEXT, read_file
-from client.errors import ClientError, Refused, WrongAddress, with_remedy
+from client.errors import ClientError, RefusedError, WrongAddressError, with_remedy
 from client.escaping import escape
 from client.packages import install_command
 from client.settings import Settings, security_of, settings_of
@@ -144,7 +144,7 @@ def warn_of_wrong_address(properties: Mapping[str, str]) -> None:
         settings = settings_of(properties, Settings(keeps_trying=True))
         with Client(parse_addresses(properties["bootstrap.servers"]), settings) as client:
             client.reach_a_node()
-    except WrongAddress as error:
+    except WrongAddressError as error:
         warn(with_remedy(error))
     except ClientError:
         pass  # The library finds that out as well, and goes on trying.
@@ -169,9 +169,9 @@ def text_of(error: Any) -> str:
     return text.partition(" (after ")[0]
 
 
-def why_not_written(error: Any, message: Any) -> Refused:
+def why_not_written(error: Any, message: Any) -> RefusedError:
     """Returns why a record was not written. The library drops what the broker says of a single record."""
     text: str = error.str()
     if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
         text = f"{text}; it has no key, and a compacted topic wants one"
-    return Refused(error.code(), text, "write", topic=message.topic())
+    return RefusedError(error.code(), text, "write", topic=message.topic())

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.client import Client
-from client.errors import Refused
+from client.errors import RefusedError
 from client.escaping import escape
 from client.groups import EMPTY, SHARE, Group
 from client.share_groups import delete_start_offsets, start_offsets
@@ -105,7 +105,7 @@ def _delete_offsets(client: Client, group: str, topics: Sequence[str]) -> None:
         failures = {
             topic: sentence(code) for topic, code in delete_start_offsets(client, group, topics).items() if code
         }
-    except Refused as error:
+    except RefusedError as error:
         print(f"\nError: {escape(str(error))}")
         failures = dict.fromkeys(topics, str(error))
     rows = [(topic, f"Error: {failures[topic]}" if topic in failures else "Successful") for topic in sorted({*topics})]

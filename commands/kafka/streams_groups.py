@@ -12,7 +12,7 @@ from typing import Final
 from client.client import Client
 from client.escaping import escape
 from client.groups import EMPTY, STREAMS, Group, Tasks
-from client.lag import whole_reach_of
+from client.lag import describe_full_lag
 from commands.kafka import internal_topics
 from commands.kafka.delete_offsets import delete_and_report
 from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, GroupTool
@@ -97,7 +97,7 @@ def _describe(client: Client, group: Group, options: Parsed) -> None:
 
 def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:
     rows = []
-    for each in sorted(whole_reach_of(client, group), key=lambda each: each.partition):
+    for each in sorted(describe_full_lag(client, group), key=lambda each: each.partition):
         if each.member is not None:
             offset, epoch = (None, -1) if each.position is None else each.position[:2]
             begin = each.start if offset is None else offset

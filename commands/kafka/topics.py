@@ -7,10 +7,10 @@ from typing import Final
 
 from client.client import Client
 from client.configs import DEFAULT, TOPIC, Entry, Resource, describe_configs
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from client.escaping import escape
 from client.java_order import hash_order
-from client.reassignments import Reassignment, reassignments_if_told
+from client.reassignments import Reassignment, reassignments_if_available
 from client.topics import (
     CLUSTER_DEFAULT,
     INTERNAL,
@@ -163,7 +163,7 @@ def _create(client: Client, options: Parsed) -> None:
         raise ValueError("The partitions must be greater than 0")
     try:
         create_topic(client, topic)
-    except Refused as error:
+    except RefusedError as error:
         if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and options.has("if-not-exists"):
             return
         raise
@@ -195,7 +195,7 @@ def _describe(client: Client, options: Parsed) -> None:
     limit = options.number("partition-size-limit-per-response")
     topics = describe_topics(client, names, PAGE_PARTITIONS if limit is None else limit)
     configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
-    moving = reassignments_if_told(client) if topics else {}
+    moving = reassignments_if_available(client) if topics else {}
     alive = frozenset(client.view().nodes) if options.has("unavailable-partitions") else frozenset()
     is_chosen = _chosen(options, alive)
     for topic in hash_order(topics, lambda topic: topic.name, len(topics)):

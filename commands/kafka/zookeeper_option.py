@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from client.detours import taking
+from client.address_overrides import overriding_addresses
 
 _COMMANDS: Final = ("kafka-topics", "kafka-configs", "kafka-console-consumer", "kafka-consumer-groups")
 
@@ -26,5 +26,5 @@ def without_zookeeper(name: str, arguments: Sequence[str]) -> Iterator[Sequence[
         yield arguments
         return
     brokers = brokers_in(address or rest.pop(0))
-    with taking(brokers.detours):
+    with overriding_addresses(brokers.detours):
         yield [*arguments[:at], "--bootstrap-server", brokers.servers, *rest]

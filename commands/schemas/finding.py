@@ -83,23 +83,23 @@ def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
 
 
 def with_remedy(error: ClientError) -> str:
-    from client.schemas.errors import RegistryDown, RegistryRefused
+    from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
     text = str(error).removesuffix(".")
-    if isinstance(error, RegistryDown):
+    if isinstance(error, RegistryUnavailableError):
         return f"{text}; start it, or {NAME_IT}"
-    if isinstance(error, RegistryRefused) and error.code == 404:  # A registry's own codes have five digits.
+    if isinstance(error, RegistryRefusedError) and error.code == 404:  # A registry's own codes have five digits.
         return f"{text}: this may be no Schema Registry; {NAME_IT}"
-    return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefused) and error.status == 401 else str(error)
+    return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefusedError) and error.status == 401 else str(error)
 
 
 @contextmanager
 def asking(options: argparse.Namespace) -> Iterator[Registry]:
     """Gives the registry, and adds remedies to its errors."""
-    from client.schemas.errors import RegistryDown, RegistryRefused
+    from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
     try:
         with registry_of(options) as registry:
             yield registry
-    except (RegistryDown, RegistryRefused) as error:
+    except (RegistryUnavailableError, RegistryRefusedError) as error:
         raise ClientError(with_remedy(error)) from None

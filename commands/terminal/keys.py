@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from client.interrupts import tidied_by
+from client.interrupts import cleanup_on_interrupt
 
 
 @contextmanager
@@ -36,7 +36,7 @@ def restored(terminal: int) -> Iterator[None]:
 
     restore = partial(termios.tcsetattr, terminal, termios.TCSADRAIN, termios.tcgetattr(terminal))
     try:
-        with tidied_by(restore):
+        with cleanup_on_interrupt(restore):
             yield
     finally:
         restore()

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from client.interrupts import tidied_by
+from client.interrupts import cleanup_on_interrupt
 
 
 def is_watched() -> bool:
@@ -24,6 +24,6 @@ def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]
     from rich.progress import Progress
 
     bar = Progress(console=Console(stderr=True), transient=True)
-    with bar, tidied_by(bar.stop):
+    with bar, cleanup_on_interrupt(bar.stop):
         task = bar.add_task(what, total=total)
         yield lambda done: bar.update(task, completed=done)

@@ -9,7 +9,7 @@ from hashlib import sha256
 from hmac import compare_digest
 from typing import Final, Protocol
 
-from client.errors import LoginRefused
+from client.errors import LoginRefusedError
 from gateway.console.site import Site
 from gateway.http.logins import BEARER, WITH_PASSWORD, Credentials, Logins, Password, Visitor
 
@@ -37,7 +37,7 @@ class OwnPassword:
 
     def site(self, credentials: Credentials) -> Site:
         if not isinstance(credentials, Password) or not compare_digest(_digest(credentials.password), self._digest):
-            raise LoginRefused("This is not the password of the console")
+            raise LoginRefusedError("This is not the password of the console")
         return self._site
 
 
@@ -55,7 +55,7 @@ class KafkaUsers:
         offered = self._logins.mechanisms()
         found = ["user", "password"] if any(each in offered for each in WITH_PASSWORD) else []
         if not found and BEARER not in offered:
-            raise LoginRefused(
+            raise LoginRefusedError(
                 f"The cluster takes neither passwords nor tokens, only {', '.join(offered) or 'no SASL mechanism'}: "
                 "give the console its own login with `barnabas console --command-config FILE`"
             )

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from client.errors import ClientError, LoginRefused, with_remedy
+from client.errors import ClientError, LoginRefusedError, with_remedy
 from gateway.console.asked import Fields
 from gateway.console.doors import Door
 from gateway.console.pages import Pages, address
@@ -70,7 +70,7 @@ class Entrance:
             try:
                 request.scope[SITE] = await run_in_threadpool(self._door.site, credentials)
                 return self._app
-            except LoginRefused:
+            except LoginRefusedError:
                 self._sessions.end(token)  # The password was changed, or the token has expired.
         return RedirectResponse(address(LOG_IN, {}, next=here(request)), 303)
 
@@ -86,7 +86,7 @@ class Entrance:
             return await self._form(request, filled, 429, "Too many logins have failed: try again in a minute")
         try:
             await run_in_threadpool(self._door.site, credentials)
-        except LoginRefused as error:
+        except LoginRefusedError as error:
             return await self._form(request, filled, 403, str(error))
         self._attempts.forgive(guesser)
         cookie = cookie_of(request, COOKIE)

@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl, unquote
 import msgspec
 from starlette.types import Receive, Scope, Send
 
-from client.errors import ClientError, Refused, Unreachable
+from client.errors import ClientError, RefusedError, UnreachableError
 
 T = TypeVar("T")
 
@@ -240,9 +240,9 @@ class Routes:
 
 def error_of(error: ClientError) -> ApiError:
     """Returns the answer to a failure of the cluster, with the codes of Confluent's REST proxy."""
-    if isinstance(error, Refused) and error.right is not None:
+    if isinstance(error, RefusedError) and error.right is not None:
         return ApiError(40301, str(error))
-    is_passing = isinstance(error, Unreachable) or (isinstance(error, Refused) and error.is_passing)
+    is_passing = isinstance(error, UnreachableError) or (isinstance(error, RefusedError) and error.is_passing)
     return ApiError(50003 if is_passing else 50002, str(error))
 
 

@@ -24,7 +24,7 @@ from client.client import Client
 from client.credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
 from client.credentials.outgoing import OVER_SASL
 from client.credentials.sasl_login import NewClient
-from client.errors import ClientError, LoginRefused, Unreachable
+from client.errors import ClientError, LoginRefusedError, UnreachableError
 from client.settings import Settings
 from gateway.http.clients import Clients
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
@@ -102,7 +102,9 @@ class Logins:
         if known is not None:
             return known
         if not self._free.acquire(timeout=WAIT_S):
-            raise Unreachable(f"{LOGINS_MAX} other logins are under way, and none has ended: try again in a moment")
+            raise UnreachableError(
+                f"{LOGINS_MAX} other logins are under way, and none has ended: try again in a moment"
+            )
         try:
             return self._recall(key) or self._remember(key, self._log_in(credentials))
         finally:
@@ -151,16 +153,18 @@ class Logins:
         usable = [each for each in ((BEARER,) if is_token else WITH_PASSWORD) if each in offered]
         if not usable:
             kind = "token" if is_token else "password"
-            raise LoginRefused(f"The cluster takes no {kind}: its SASL mechanisms are {', '.join(offered) or 'none'}")
+            raise LoginRefusedError(
+                f"The cluster takes no {kind}: its SASL mechanisms are {', '.join(offered) or 'none'}"
+            )
         for mechanism in usable:
             settings = self._settings_with(_Login(_exchanges(mechanism, credentials)))
             try:
                 with Client(self._addresses, settings) as client:
                     client.view()
-            except LoginRefused:
+            except LoginRefusedError:
                 continue  # A user may have a password for one mechanism only.
             return self._visitor_with(_name_of(credentials), settings)
-        raise LoginRefused(f"The cluster does not accept this {'token' if is_token else 'user name and password'}")
+        raise LoginRefusedError(f"The cluster does not accept this {'token' if is_token else 'user name and password'}")
 
     def _visitor_with(self, name: str, settings: Settings) -> Visitor:
         return Visitor(name, settings, Clients(lambda: Client(self._addresses, settings), self._clock))
@@ -173,13 +177,13 @@ def _check(credentials: Credentials) -> None:
     """Refuses credentials that no SASL message can carry as they are."""
     if isinstance(credentials, Token):
         if len(credentials.text) > SECRET_CHARACTERS_MAX or not _TOKEN.fullmatch(credentials.text):
-            raise LoginRefused("The token is empty, too long, or has characters that no bearer token has")
+            raise LoginRefusedError("The token is empty, too long, or has characters that no bearer token has")
         return
     if not credentials.user or not credentials.password:
-        raise LoginRefused("A login needs a user name and a password")
+        raise LoginRefusedError("A login needs a user name and a password")
     both = credentials.user + credentials.password
     if len(both) > SECRET_CHARACTERS_MAX or re.search("[\0\ud800-\udfff]", both):
-        raise LoginRefused("The user name or the password is too long, or is not text")
+        raise LoginRefusedError("The user name or the password is too long, or is not text")
 
 
 def _exchanges(mechanism: str, credentials: Credentials) -> NewClient:

@@ -10,7 +10,7 @@ from typing import Final
 
 from starlette.concurrency import run_in_threadpool
 
-from client.errors import LoginRefused
+from client.errors import LoginRefusedError
 from gateway.http.api import ApiError, Request
 from gateway.http.logins import VISITORS_MAX, Credentials, Logins, Password, Token, Visitor
 
@@ -25,11 +25,11 @@ def credentials_of(header: str) -> Credentials:
     if scheme.lower() == "bearer":
         return Token(rest.strip())
     if scheme.lower() != "basic":
-        raise LoginRefused("Log in as a user of the cluster, with the header Authorization: Basic or Bearer")
+        raise LoginRefusedError("Log in as a user of the cluster, with the header Authorization: Basic or Bearer")
     try:
         data = b64decode(rest.strip(), validate=True)
     except ValueError:
-        raise LoginRefused("A Basic login must be USER:PASSWORD in base64") from None
+        raise LoginRefusedError("A Basic login must be USER:PASSWORD in base64") from None
     try:
         text = data.decode()
     except UnicodeError:
@@ -57,7 +57,7 @@ class Visitors:
         if visitor is None:
             try:
                 visitor = await run_in_threadpool(self._logins.visitor, credentials_of(header))
-            except LoginRefused as error:
+            except LoginRefusedError as error:
                 raise ApiError(40101, str(error), _CHALLENGE) from None
             self._recent[key] = visitor
         return visitor

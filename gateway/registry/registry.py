@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable
+from client.errors import ClientError, RefusedError, UnreachableError
 from gateway.http.api import NO_CONTENT, ApiError, Request, decoded
 from gateway.http.service import Surroundings
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
@@ -212,7 +212,11 @@ class Registry:
 
 def _may_pass(problem: ClientError | None) -> bool:
     """Tells whether it is worth waiting. A missing right, a wrong login or an unfit topic need a person."""
-    return problem is None or isinstance(problem, Unreachable) or (isinstance(problem, Refused) and not problem.right)
+    return (
+        problem is None
+        or isinstance(problem, UnreachableError)
+        or (isinstance(problem, RefusedError) and not problem.right)
+    )
 
 
 def _is_once_only(request: Request) -> bool:

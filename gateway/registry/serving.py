@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from gateway.http.api import Api, ApiError, Request, Routes
 from gateway.http.logins import Logins
 from gateway.http.service import Service, Surroundings
@@ -70,6 +70,6 @@ class _Door:
 
 
 def _explained(error: ClientError) -> ApiError:
-    if isinstance(error, Refused) and error.code in _TOO_LARGE:
+    if isinstance(error, RefusedError) and error.code in _TOO_LARGE:
         return ApiError(errors.TOO_LARGE, "The schema is too large for the topic: raise its max.message.bytes")
     return ApiError(errors.STORE_FAILED, f"The registry cannot use the cluster: {error}")

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from client.consumer.consumer import IllegalState
-from client.errors import ClientError, LoginRefused, Refused
-from client.producer import NoSuchPartition
-from client.schemas.errors import Misfit, RegistryDown, RegistryRefused, UnusableSchema
+from client.consumer.consumer import IllegalStateError
+from client.errors import ClientError, LoginRefusedError, RefusedError
+from client.producer import NoSuchPartitionError
+from client.schemas.errors import (
+    RegistryRefusedError,
+    RegistryUnavailableError,
+    SerializationError,
+    UnusableSchemaError,
+)
 from gateway.http.api import ApiError, error_of
 from protocol.errors import ErrorCode
 
@@ -44,13 +49,13 @@ class UnreadableRecord(ClientError):
 
 
 _OF_KINDS: Final = {
-    LoginRefused: NOT_LOGGED_IN,
-    NoSuchPartition: PARTITION_NOT_FOUND,
-    IllegalState: ILLEGAL_STATE,
-    Misfit: BAD_REQUEST,
+    LoginRefusedError: NOT_LOGGED_IN,
+    NoSuchPartitionError: PARTITION_NOT_FOUND,
+    IllegalStateError: ILLEGAL_STATE,
+    SerializationError: BAD_REQUEST,
     UnreadableRecord: DESERIALIZATION_FAILED,
-    UnusableSchema: INVALID_SCHEMA,
-    RegistryDown: KAFKA_RETRIABLE_ERROR,
+    UnusableSchemaError: INVALID_SCHEMA,
+    RegistryUnavailableError: KAFKA_RETRIABLE_ERROR,
 }
 _OF_REGISTRY: Final = {401: NOT_LOGGED_IN, 403: FORBIDDEN, 404: SERIALIZATION_FAILED, 409: SERIALIZATION_FAILED}
 _OF_CLUSTER: Final[dict[int, int]] = {
@@ -89,10 +94,10 @@ _OF_CLUSTER: Final[dict[int, int]] = {
 
 def explained(error: ClientError) -> ApiError:
     """Returns the answer in version 2."""
-    if isinstance(error, RegistryRefused):
+    if isinstance(error, RegistryRefusedError):
         code = _OF_REGISTRY.get(error.status, INVALID_SCHEMA if error.status < 500 else KAFKA_RETRIABLE_ERROR)
         return ApiError(code, f"The Schema Registry refuses: {error}")
-    code = (_OF_CLUSTER.get(error.code) if isinstance(error, Refused) else _OF_KINDS.get(type(error))) or 0
+    code = (_OF_CLUSTER.get(error.code) if isinstance(error, RefusedError) else _OF_KINDS.get(type(error))) or 0
     if code == TOPIC_NOT_FOUND:
         return ApiError(code, "Topic not found.")
     return ApiError(code, str(error)) if code else error_of(error)

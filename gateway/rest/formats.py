@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from client.schemas.errors import Misfit
+from client.schemas.errors import SerializationError
 from client.schemas.registry import AVRO, JSON, PROTOBUF
 from client.schemas.serde import value_of
 from gateway.http.media import accepted, media_type
@@ -50,11 +50,11 @@ def from_base64(data: msgspec.Raw) -> bytes:
     """Line breaks are allowed, because the command `base64` writes them. Raises Misfit."""
     text = value_of(bytes(data))
     if not isinstance(text, str):
-        raise Misfit("it must be a string in base64")
+        raise SerializationError("it must be a string in base64")
     try:
         return base64.b64decode("".join(text.split()), validate=True)
     except (binascii.Error, ValueError) as error:
-        raise Misfit(f"it is not base64: {error}") from None
+        raise SerializationError(f"it is not base64: {error}") from None
 
 
 def compact(data: bytes | msgspec.Raw) -> bytes:
@@ -62,4 +62,4 @@ def compact(data: bytes | msgspec.Raw) -> bytes:
     try:
         return msgspec.json.format(bytes(data).decode(), indent=-1).encode()
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise Misfit(f"it is not JSON in UTF-8: {error}") from None
+        raise SerializationError(f"it is not JSON in UTF-8: {error}") from None

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from client.schemas.cache import Cache
-from client.schemas.errors import Misfit, RegistryRefused
+from client.schemas.errors import RegistryRefusedError, SerializationError
 from client.schemas.registry import LATEST, Definition, Registry, Version
 from client.schemas.serde import Serde
 from client.schemas.wire import schema_id_in
@@ -64,10 +64,10 @@ class Subjects:
         """Returns the JSON of a key or a value. Raises Misfit, or the errors of a registry that cannot be asked."""
         try:
             return self.serde.read(data).value
-        except RegistryRefused as error:
+        except RegistryRefusedError as error:
             if error.status != NOT_FOUND:
                 raise
-            raise Misfit(f"the registry has no schema {schema_id_in(data)}") from None
+            raise SerializationError(f"the registry has no schema {schema_id_in(data)}") from None
 
     def _asked(self, choice: Choice) -> Version:
         definition = choice.definition if choice.schema_id is None else self._registry.definition(choice.schema_id)

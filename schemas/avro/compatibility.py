@@ -36,15 +36,15 @@ _DESCRIPTIONS = {
 _INFO_CHARACTERS = 2_000
 
 
-class _Place(NamedTuple):
+class _Location(NamedTuple):
     """A path as a chain, so that a step costs the same at any depth; and the innermost field on it."""
 
-    parent: _Place | None = None
+    parent: _Location | None = None
     step: str = ""
     field: tuple[Type, Field] | None = None
 
-    def then(self, step: object) -> _Place:
-        return _Place(self, str(step), self.field)
+    def then(self, step: object) -> _Location:
+        return _Location(self, str(step), self.field)
 
     def path(self) -> str:
         steps = []
@@ -60,16 +60,18 @@ class _Place(NamedTuple):
 
 class _Fault(NamedTuple):
     error_type: str
-    place: _Place
+    place: _Location
     info: str
     sentence: str
 
 
 def incompatibilities(reader: Type, writer: Type, sides: Sides) -> list[Incompatibility]:
-    return [_worded(fault, sides) for fault in finish(_Comparison(sides).compare(reader, writer, _Place()))]
+    return [
+        _to_incompatibility(fault, sides) for fault in finish(_Comparison(sides).compare(reader, writer, _Location()))
+    ]
 
 
-def _worded(fault: _Fault, sides: Sides) -> Incompatibility:
+def _to_incompatibility(fault: _Fault, sides: Sides) -> Incompatibility:
     info = fault.info[:_INFO_CHARACTERS]
     description = _DESCRIPTIONS[fault.error_type].format(path=fault.place.path(), info=info, **sides._asdict())
     message = f"{{errorType:'{fault.error_type}', description:'{description}', additionalInfo:'{info}'}}"
@@ -83,7 +85,7 @@ class _Comparison:
         self._results: dict[tuple[Type, Type], list[_Fault]] = {}
         self._branches: dict[Type, dict[str, list[Type]]] = {}
 
-    def compare(self, reader: Type, writer: Type, place: _Place) -> Walk[list[_Fault]]:
+    def compare(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         self._budget.spend()
         if reader is writer:
             return []
@@ -95,7 +97,7 @@ class _Comparison:
             self._results[reader, writer] = (yield from self._named(reader, writer, place))[:MAX_INCOMPATIBILITIES]
         return self._results[reader, writer]
 
-    def _unnamed(self, reader: Type, writer: Type, place: _Place) -> Walk[list[_Fault]]:
+    def _unnamed(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         faults: list[_Fault] = []
         if writer.kind == "union":
             for index, branch in enumerate(writer.members):
@@ -109,14 +111,14 @@ class _Comparison:
             faults = [self._mismatch(reader, writer, place)]
         return faults
 
-    def _mismatch(self, reader: Type, writer: Type, place: _Place) -> _Fault:
+    def _mismatch(self, reader: Type, writer: Type, place: _Location) -> _Fault:
         info = f"reader type: {reader.kind.upper()} not compatible with writer type: {writer.kind.upper()}"
         sentence = (
             f"{place.subject()} has the type {reader} in {self._reader}, which cannot read {writer} of {self._writer}."
         )
         return _Fault("TYPE_MISMATCH", place, info, sentence)
 
-    def _branch_for(self, union: Type, writer: Type, place: _Place) -> Walk[list[_Fault]]:
+    def _branch_for(self, union: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         sentence = f"{place.subject()} can be {writer} in {self._writer}, but is {union} in {self._reader}."
         for branch in self._candidates(union, writer):
             faults = yield self.compare(branch, writer, place)
@@ -140,7 +142,7 @@ class _Comparison:
         keys = (f"name {writer.short_name}", f"alias {writer.name}") if writer.name else (writer.kind,)
         return [branch for key in keys for branch in self._branches[union].get(key, ())]
 
-    def _named(self, reader: Type, writer: Type, place: _Place) -> Walk[list[_Fault]]:
+    def _named(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         if reader.kind != writer.kind:
             return [self._mismatch(reader, writer, place)]
         self._budget.spend((len(reader.aliases) + len(writer.symbols)) // 16)
@@ -159,10 +161,10 @@ class _Comparison:
             faults.append(_Fault("MISSING_ENUM_SYMBOLS", place.then("symbols"), f"[{', '.join(lost)}]", sentence))
         for index, field in enumerate(reader.fields.values()):
             if len(faults) < MAX_INCOMPATIBILITIES:
-                faults += yield from self._field(field, writer, _Place(place, f"fields/{index}", (reader, field)))
+                faults += yield from self._field(field, writer, _Location(place, f"fields/{index}", (reader, field)))
         return faults
 
-    def _field(self, field: Field, writer: Type, place: _Place) -> Walk[list[_Fault]]:
+    def _field(self, field: Field, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         self._budget.spend(1 + len(field.aliases))
         matches = [writer.fields[name] for name in (field.name, *field.aliases) if name in writer.fields]
         if len({each.name for each in matches}) > 1:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from schemas.avro.types import INTEGER_RANGES, NO_DEFAULT, PRIMITIVES, Field, Type
-from schemas.errors import InvalidSchema, MissingReference, shown
+from schemas.errors import InvalidSchemaError, MissingReferenceError, shown
 from schemas.json_text import java_double
 from schemas.limits import Budget, check_definitions, check_depth, checked_name
 
@@ -39,12 +39,12 @@ class Parser:
     def parse(self, node: Any) -> Type:
         root = self._type(node, "", _Where())
         for name, (_, where) in self._awaited.items():
-            raise MissingReference(f"{where} uses the type {shown(name)}, which is not defined.", name)
+            raise MissingReferenceError(f"{where} uses the type {shown(name)}, which is not defined.", name)
         for first, second in self._repeated:
             check_same(first, second)
         for field, where in self._defaults:
             if not self._fits(field.type, field.default, 0):
-                raise InvalidSchema(
+                raise InvalidSchemaError(
                     f"{where} has the default {shown(field.default)}, which is not of type {field.type}."
                 )
         return root
@@ -55,14 +55,14 @@ class Parser:
         if isinstance(node, list):
             return self._union(node, namespace, where)
         if not isinstance(node, dict):
-            raise InvalidSchema(f"{where} has {shown(node)} in the place of a type.")
+            raise InvalidSchemaError(f"{where} has {shown(node)} in the place of a type.")
         kind = _required(node, "type", str, where)
         if kind in PRIMITIVES:
             return Type(kind, _properties(node, _RESERVED))
         if kind in ("array", "map"):
             key = "items" if kind == "array" else "values"
             if key not in node:
-                raise InvalidSchema(f"{where} has the type {kind} without '{key}'.")
+                raise InvalidSchemaError(f"{where} has the type {kind} without '{key}'.")
             return Type(kind, _properties(node, _RESERVED), members=(self._type(node[key], namespace, where),))
         if kind in ("record", "error", "enum", "fixed"):
             return self._named(node, kind, namespace, where)
@@ -84,10 +84,10 @@ class Parser:
         for node in nodes:
             branch = self._type(node, namespace, where)
             if branch.kind == "union":
-                raise InvalidSchema(f"{where} has a union directly inside a union.")
+                raise InvalidSchemaError(f"{where} has a union directly inside a union.")
             key = (branch.label, bool(branch.name))
             if key in branches:
-                raise InvalidSchema(f"{where} has {shown(branch.label)} twice in a union.")
+                raise InvalidSchemaError(f"{where} has {shown(branch.label)} twice in a union.")
             branches[key] = branch
         return Type("union", members=tuple(branches.values()))
 
@@ -99,7 +99,7 @@ class Parser:
         for part in name.split(".")[-1 if self._stored else 0 :]:
             self._check_name(part, where, "a type or namespace")
         if name in PRIMITIVES:
-            raise InvalidSchema(f"{where} defines a type with the name of the primitive {name}.")
+            raise InvalidSchemaError(f"{where} defines a type with the name of the primitive {name}.")
         named = self._awaited.pop(name)[0] if name in self._awaited else Type("", name=name)
         first = self._referenced.get(name) or self.defined.setdefault(name, named)
         named.kind, named.is_error = ("record", True) if kind == "error" else (kind, False)
@@ -115,7 +115,7 @@ class Parser:
         elif kind == "fixed":
             named.size = _required(node, "size", int, where)
             if not 0 <= named.size < 2**31:
-                raise InvalidSchema(f"{where} has the size {shown(named.size)}.")
+                raise InvalidSchemaError(f"{where} has the size {shown(named.size)}.")
         else:
             for each in _required(node, "fields", list, where):
                 self._add_field(named, each)
@@ -127,32 +127,32 @@ class Parser:
         for symbol in _required(node, "symbols", list, where):
             self._check_name(symbol, where, "a symbol")
             if symbol in enum.symbols:
-                raise InvalidSchema(f"{where} has the symbol {shown(symbol)} twice.")
+                raise InvalidSchemaError(f"{where} has the symbol {shown(symbol)} twice.")
             enum.symbols[symbol] = len(enum.symbols)
         if isinstance(default := node.get("default"), str):
             if default not in enum.symbols:
-                raise InvalidSchema(f"{where} has the default {shown(default)}, which is none of its symbols.")
+                raise InvalidSchemaError(f"{where} has the default {shown(default)}, which is none of its symbols.")
             enum.default_symbol = default
 
     def _add_field(self, record: Type, node: Any) -> None:
         if not isinstance(node, dict) or not isinstance(name := node.get("name"), str):
-            raise InvalidSchema(f"{_Where(record)} has no name for its field number {len(record.fields) + 1}.")
+            raise InvalidSchemaError(f"{_Where(record)} has no name for its field number {len(record.fields) + 1}.")
         self._check_name(name, _Where(record), "a field")
         if name in record.fields:
-            raise InvalidSchema(f"{_Where(record)} has the field {shown(name)} twice.")
+            raise InvalidSchemaError(f"{_Where(record)} has the field {shown(name)} twice.")
         where = _Where(record, name)
         if "type" not in node:
-            raise InvalidSchema(f"{where} has no 'type'.")
+            raise InvalidSchemaError(f"{where} has no 'type'.")
         type_ = self._type(node["type"], record.namespace, where)
         order = node.get("order", "ascending")
         if not isinstance(order, str) or order.lower() not in ("ascending", "descending", "ignore"):
-            raise InvalidSchema(f"{where} has the order {shown(order)}, not ascending, descending or ignore.")
+            raise InvalidSchemaError(f"{where} has the order {shown(order)}, not ascending, descending or ignore.")
         default = node.get("default", NO_DEFAULT)
         if isinstance(default, str) and type_.kind in ("float", "double"):
             try:
                 default = java_double(default)
             except ValueError:
-                raise InvalidSchema(f"{where} has the default {shown(default)}, which is not a number.") from None
+                raise InvalidSchemaError(f"{where} has the default {shown(default)}, which is not a number.") from None
         properties = _properties(node, _RESERVED_OF_FIELD)
         record.fields[name] = Field(name, type_, _doc(node), default, order.lower(), _aliases(node, where), properties)
         if default is not NO_DEFAULT and not self._stored:
@@ -162,7 +162,7 @@ class Parser:
         # Karapace accepts a dash in any name, and Confluent's registry does not check the names of stored schemas.
         if isinstance(name, str) and (_NAME.fullmatch(name) or (self._stored and name and name.isprintable())):
             return
-        raise InvalidSchema(
+        raise InvalidSchemaError(
             f"{where} has {shown(name)} as the name of {role}, but a name consists of the letters A to Z, digits and "
             "'_', and begins with no digit."
         )
@@ -216,7 +216,7 @@ class _Where:
 def check_same(first: Type, second: Type) -> None:
     """A name may be defined again, but only in the same way."""
     if first is not second and _shape(first, top=True) != _shape(second, top=True):
-        raise InvalidSchema(f"The type {shown(first.name)} is defined twice, in different ways.")
+        raise InvalidSchemaError(f"The type {shown(first.name)} is defined twice, in different ways.")
 
 
 def _shape(type_: Type, top: bool = False) -> object:
@@ -232,10 +232,10 @@ def _full_name(name: str, namespace: str) -> str:
 
 def _required(node: dict[str, Any], key: str, kind: type, where: _Where) -> Any:
     if key not in node:
-        raise InvalidSchema(f"{where} has a definition without '{key}'.")
+        raise InvalidSchemaError(f"{where} has a definition without '{key}'.")
     if type(node[key]) is not kind:
         expected = {str: "a string", int: "an integer", list: "an array"}[kind]
-        raise InvalidSchema(f"{where} has {shown(node[key])} as '{key}', which must be {expected}.")
+        raise InvalidSchemaError(f"{where} has {shown(node[key])} as '{key}', which must be {expected}.")
     return node[key]
 
 
@@ -249,7 +249,7 @@ def _aliases(node: dict[str, Any], where: _Where) -> tuple[str, ...]:
         return ()
     aliases = node["aliases"]
     if not isinstance(aliases, list) or not all(isinstance(each, str) for each in aliases):
-        raise InvalidSchema(f"{where} has {shown(aliases)} as 'aliases', which must be an array of strings.")
+        raise InvalidSchemaError(f"{where} has {shown(aliases)} as 'aliases', which must be an array of strings.")
     return tuple(dict.fromkeys(aliases))
 
 

@@ -13,7 +13,7 @@ from schemas.limits import check_depth
 _KINDS = PRIMITIVES | {"record", "enum", "array", "map", "union", "fixed"}
 
 
-def printed(root: Type, known: Iterable[str] = (), normalize: bool = False) -> str:
+def print_schema(root: Type, known: Iterable[str] = (), normalize: bool = False) -> str:
     """`known` has the names that the print uses without defining them."""
     return dump(_Printer(set(known), normalize).type(root, "", 1))
 

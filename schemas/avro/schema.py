@@ -8,7 +8,7 @@ from typing import Any, Self
 from schemas import json_text
 from schemas.avro import compatibility, values
 from schemas.avro.parser import Parser, check_same
-from schemas.avro.printer import printed
+from schemas.avro.printer import print_schema
 from schemas.avro.types import Type
 from schemas.schema import Incompatibility, Schema, Sides
 
@@ -33,13 +33,13 @@ class AvroSchema(Schema):
         self.imports = tuple(parser.imports)
         self.name = self._root.name or None
         self.field_names = tuple(self._root.fields)
-        self.text = printed(self._root, self._known)
+        self.text = print_schema(self._root, self._known)
 
     def _normalized(self) -> str:
-        return printed(self._root, self._known, normalize=True)
+        return print_schema(self._root, self._known, normalize=True)
 
     def _formatted(self, format: str) -> str:
-        return printed(self._root) if format == "resolved" else self.text
+        return print_schema(self._root) if format == "resolved" else self.text
 
     def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]:
         return compatibility.incompatibilities(self._root, writer._root, sides)

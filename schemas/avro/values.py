@@ -13,9 +13,9 @@ from typing import Any
 
 from schemas.avro.logical import readable, underlying
 from schemas.avro.types import INTEGER_RANGES, NO_DEFAULT, Type
-from schemas.errors import InvalidValue, Misfit
+from schemas.errors import InvalidValueError, MismatchError
 from schemas.json_text import name_of_non_finite, shortest_float
-from schemas.limits import CHARACTERS_A_PART, CONTAINER_PARTS, check_depth, value_budget
+from schemas.limits import CHARACTERS_PER_PART, CONTAINER_PARTS, check_depth, value_budget
 
 _FLOATS = {"float": struct.Struct("<f"), "double": struct.Struct("<d")}
 _NON_FINITE = ("NaN", "Infinity", "-Infinity")
@@ -31,7 +31,7 @@ def decode(root: Type, data: bytes, avro_json: bool) -> Any:
     decoder = _Decoder(data, avro_json)
     value = decoder.read(root, 0)
     if decoder.position < len(data):
-        raise InvalidValue(f"The value ends after {decoder.position:,} of its {len(data):,} bytes.")
+        raise InvalidValueError(f"The value ends after {decoder.position:,} of its {len(data):,} bytes.")
     return value
 
 
@@ -48,7 +48,7 @@ class _Encoder:
             try:
                 value = underlying(type_, value)
             except ValueError as error:
-                raise Misfit(str(error), value) from None
+                raise MismatchError(str(error), value) from None
         if kind == "union":
             self._union(type_, value, depth)
         elif kind == "string" and isinstance(value, str):
@@ -65,12 +65,12 @@ class _Encoder:
             self._blocks(type_.members[0], value, depth + 1)
         elif kind == "enum" and isinstance(value, str):
             if value not in type_.symbols:
-                raise Misfit(f"is no symbol of the {type_}", value)
+                raise MismatchError(f"is no symbol of the {type_}", value)
             self._long(type_.symbols[value])
         elif kind in ("bytes", "fixed") and isinstance(value, str | bytes):
             self._bytes(type_, value if isinstance(value, bytes) else _encoded(value, "latin-1"))
         elif kind != "null" or value is not None:
-            raise Misfit(f"is not of type {type_}", value)
+            raise MismatchError(f"is not of type {type_}", value)
 
     def _long(self, number: int) -> None:
         number = (number << 1) ^ (number >> 63)
@@ -81,7 +81,7 @@ class _Encoder:
 
     def _sized(self, data: bytes) -> None:
         # Defaults and attempts at branches can write one long string many times.
-        self._budget.spend(len(data) // CHARACTERS_A_PART)
+        self._budget.spend(len(data) // CHARACTERS_PER_PART)
         self._long(len(data))
         self.out += data
 
@@ -89,32 +89,32 @@ class _Encoder:
         try:
             self.out += _FLOATS[kind].pack(float(value))
         except OverflowError:
-            raise Misfit(f"is too large for a {kind}", value) from None
+            raise MismatchError(f"is too large for a {kind}", value) from None
 
     def _bytes(self, type_: Type, data: bytes) -> None:
         if type_.kind == "bytes":
             self._sized(data)
         elif len(data) == type_.size:
-            self._budget.spend(len(data) // CHARACTERS_A_PART)
+            self._budget.spend(len(data) // CHARACTERS_PER_PART)
             self.out += data
         else:
-            raise Misfit(f"has {len(data)} bytes, and the {type_} has {type_.size}")
+            raise MismatchError(f"has {len(data)} bytes, and the {type_} has {type_.size}")
 
     def _record(self, record: Type, value: dict[str, Any], depth: int) -> None:
         check_depth(depth, "value")
         self._budget.spend(len(value) // 4)
         for name in value:
             if name not in record.fields:
-                raise Misfit(f"is not in the {record}").at(str(name))
+                raise MismatchError(f"is not in the {record}").at(str(name))
         for name, field in record.fields.items():
             try:
                 if name in value:
                     self.write(field.type, value[name], depth)
                 elif field.default is NO_DEFAULT:
-                    raise Misfit("is missing and has no default")
+                    raise MismatchError("is missing and has no default")
                 else:
                     self._default(field.type, field.default, depth)
-            except Misfit as misfit:
+            except MismatchError as misfit:
                 raise misfit.at(name) from None
 
     def _default(self, type_: Type, default: Any, depth: int) -> None:
@@ -134,7 +134,7 @@ class _Encoder:
                 if isinstance(values, dict):
                     self._sized(_encoded(str(key), "utf-8"))
                 self.write(member, value, depth)
-            except Misfit as misfit:
+            except MismatchError as misfit:
                 raise misfit.at(key) from None
         self.out.append(0)
 
@@ -156,12 +156,12 @@ class _Encoder:
             try:
                 self._long(index)
                 return self.write(union.members[index], inner, depth)
-            except Misfit as misfit:
+            except MismatchError as misfit:
                 del self.out[start:]
                 misfits.append((inner is not value, len(misfit.steps), misfit))
         if len(misfits) == 1 or any(named or steps for named, steps, _ in misfits):
             raise max(misfits, key=lambda each: each[:2])[2]
-        raise Misfit(f"fits no branch of {union}", value)
+        raise MismatchError(f"fits no branch of {union}", value)
 
 
 def _tagged(union: Type, value: Any) -> list[tuple[int, Any]]:
@@ -196,7 +196,7 @@ def _encoded(text: str, encoding: str) -> bytes:
         return text.encode(encoding)
     except UnicodeEncodeError as error:
         cause = "is half of a surrogate pair" if encoding == "utf-8" else "stands for no byte: bytes end at U+00FF"
-        raise Misfit(f"has the character U+{ord(text[error.start]):04X}, which {cause}") from None
+        raise MismatchError(f"has the character U+{ord(text[error.start]):04X}, which {cause}") from None
 
 
 class _Decoder:
@@ -216,7 +216,7 @@ class _Decoder:
             case "int" | "long":
                 number = self._long()
                 if number not in INTEGER_RANGES[type_.kind]:
-                    raise Misfit(f"has {number}, which is not of type {type_}")
+                    raise MismatchError(f"has {number}, which is not of type {type_}")
                 return self._readable(type_, number) or number
             case "record":
                 return self._record(type_, depth + 1)
@@ -236,12 +236,12 @@ class _Decoder:
     def _readable(self, type_: Type, raw: int | bytes) -> str | None:
         text = readable(type_, raw) if type_.properties and not self._avro_json else None
         if text:
-            self._budget.spend(1 + len(text) // CHARACTERS_A_PART)
+            self._budget.spend(1 + len(text) // CHARACTERS_PER_PART)
         return text
 
     def _take(self, size: int) -> bytes:
         if not 0 <= size <= len(self._data) - self.position:
-            raise Misfit(f"claims {size:,} bytes, but {len(self._data) - self.position:,} are left")
+            raise MismatchError(f"claims {size:,} bytes, but {len(self._data) - self.position:,} are left")
         self.position += size
         return self._data[self.position - size : self.position]
 
@@ -252,13 +252,13 @@ class _Decoder:
             if byte < 0x80:
                 self.position += count + 1
                 return (number >> 1) ^ -(number & 1)
-        raise Misfit("is cut off, or has a number of more than 64 bits")
+        raise MismatchError("is cut off, or has a number of more than 64 bits")
 
     def _string(self) -> str:
         try:
             return self._take(self._long()).decode()
         except UnicodeDecodeError:
-            raise Misfit("has a string that is not UTF-8") from None
+            raise MismatchError("has a string that is not UTF-8") from None
 
     def _float(self, kind: str) -> float | str:
         number: float = _FLOATS[kind].unpack(self._take(_FLOATS[kind].size))[0]
@@ -269,14 +269,14 @@ class _Decoder:
     @staticmethod
     def _position_in(position: int, count: int, owner: object) -> int:
         if not 0 <= position < count:
-            raise Misfit(f"has the number {position}, which stands for nothing in {owner}")
+            raise MismatchError(f"has the number {position}, which stands for nothing in {owner}")
         return position
 
     def _symbol(self, enum: Type) -> str:
         if enum not in self._symbols:
             self._symbols[enum] = list(enum.symbols)
         symbol = self._symbols[enum][self._position_in(self._long(), len(enum.symbols), enum)]
-        self._budget.spend(len(symbol) // CHARACTERS_A_PART)
+        self._budget.spend(len(symbol) // CHARACTERS_PER_PART)
         return symbol
 
     def _union(self, union: Type, depth: int) -> Any:
@@ -284,17 +284,17 @@ class _Decoder:
         value = self.read(branch, depth)
         if not self._avro_json or value is None:
             return value
-        self._budget.spend(CONTAINER_PARTS + len(branch.name) // CHARACTERS_A_PART)
+        self._budget.spend(CONTAINER_PARTS + len(branch.name) // CHARACTERS_PER_PART)
         return {branch.label: value}
 
     def _record(self, record: Type, depth: int) -> dict[str, Any]:
         check_depth(depth, "value")
-        self._budget.spend(CONTAINER_PARTS + len(record.fields) + sum(map(len, record.fields)) // CHARACTERS_A_PART)
+        self._budget.spend(CONTAINER_PARTS + len(record.fields) + sum(map(len, record.fields)) // CHARACTERS_PER_PART)
         value = {}
         for name, field in record.fields.items():
             try:
                 value[name] = self.read(field.type, depth)
-            except Misfit as misfit:
+            except MismatchError as misfit:
                 raise misfit.at(name) from None
         return value
 
@@ -312,6 +312,6 @@ class _Decoder:
                     keys.append(self._string())
                 try:
                     values.append(self.read(type_.members[0], depth))
-                except Misfit as misfit:
+                except MismatchError as misfit:
                     raise misfit.at(keys[-1] if keys else len(values)) from None
         return dict(zip(keys, values, strict=True)) if type_.kind == "map" else values

@@ -13,9 +13,9 @@ from typing import NamedTuple
 # A point takes up to about 100 bytes.
 MAX_POINTS = 600_000
 # A look-around may go through the rest of the text at each character. So many points leave that only short texts.
-_OF_A_LOOK_THAT_LOOPS = 1_000
+_LOOPING_LOOKAROUND_POINTS = 1_000
 
-_LOOKS = ("(?=", "(?!", "(?<=", "(?<!")
+_LOOKAROUNDS = ("(?=", "(?!", "(?<=", "(?<!")
 _CAPTURES = re.compile(r"\(|\(\?P?<\w+>")
 _WITHOUT_WIDTH = re.compile(r"[$^]|\\[AbBGKmMzZ]")
 # The width of these escapes varies, so `regex` repeats them as it repeats groups.
@@ -57,8 +57,8 @@ def _group(opening: str, branches: list[list[_Part]], captures: int) -> _Part:
     points = len(branches) + bool(_CAPTURES.fullmatch(opening)) + sum(each.points for one in branches for each in one)
     rate = sum(each.rate for one in branches for each in one)
     # Look-arounds and atomic groups keep a copy of all captures.
-    if opening in _LOOKS:
-        return _Part((points + captures) * (_OF_A_LOOK_THAT_LOOPS if rate else 1), 0, rate)
+    if opening in _LOOKAROUNDS:
+        return _Part((points + captures) * (_LOOPING_LOOKAROUND_POINTS if rate else 1), 0, rate)
     width = min(sum(each.width for each in one) for one in branches)
     return _Part(points + (captures if opening == "(?>" else 0), width, rate)
 

@@ -12,7 +12,7 @@ from itertools import chain
 from typing import Any, TypeAlias
 
 from schemas.errors import shown
-from schemas.json_schema.faults import Fault, Step, worded
+from schemas.json_schema.faults import Fault, Step, to_incompatibility
 from schemas.json_schema.nodes import Node
 from schemas.json_schema.patterns import Matcher
 from schemas.json_schema.shapes import COMBINED, Shape, Shapes
@@ -48,7 +48,7 @@ _OPEN = "is only in {reader}, and {writer} allows any value there because it is 
 
 
 def incompatibilities(reader: Node, writer: Node, sides: Sides, lenient: bool) -> list[Incompatibility]:
-    return [worded(fault, sides) for fault in _Comparison(lenient).run(reader, writer)]
+    return [to_incompatibility(fault, sides) for fault in _Comparison(lenient).run(reader, writer)]
 
 
 class _Comparison:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
-from schemas.errors import InvalidSchema, shown
+from schemas.errors import InvalidSchemaError, shown
 from schemas.limits import checked_name
 
 META_SCHEMA = re.compile(
@@ -75,7 +75,7 @@ def joined(base: str, name: str) -> str:
     try:
         return checked_name(name if urlsplit(checked_name(name)).scheme else urljoin(base, name))
     except ValueError:
-        raise InvalidSchema(f"The schema has {shown(name)} in the place of a URI.") from None
+        raise InvalidSchemaError(f"The schema has {shown(name)} in the place of a URI.") from None
 
 
 def _subschemas(keyword: str, value: dict[str, Any] | list[Any]) -> list[Any]:

@@ -37,14 +37,14 @@ class Fault(NamedTuple):
             path = path[1].path
 
 
-def worded(fault: Fault, sides: Sides) -> Incompatibility:
+def to_incompatibility(fault: Fault, sides: Sides) -> Incompatibility:
     steps = list(fault.steps())
     pointer = "/".join(step.keyword if step.name is None else f"{step.keyword}/{step.name}"[:200] for step in steps)
     innermost = fault
     while innermost.cause:
         innermost = innermost.cause
         steps += innermost.steps()
-    names = "".join(_spoken(step) for step in steps[-50:]).removeprefix(".")
+    names = "".join(_describe_step(step) for step in steps[-50:]).removeprefix(".")
     subject = f"The property {shown(names)}" if names else "The value"
     reader, writer = (f"the {side} schema" for side in sides)
     sentence = f"{subject} {innermost.predicate.format(*innermost.details, reader=reader, writer=writer)}."
@@ -54,7 +54,7 @@ def worded(fault: Fault, sides: Sides) -> Incompatibility:
     )
 
 
-def _spoken(step: Step) -> str:
+def _describe_step(step: Step) -> str:
     if step.keyword in ("properties", "required"):
         return f".{step.name}"
     if step.keyword == "items":

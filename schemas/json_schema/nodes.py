@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote
 
-from schemas.errors import InvalidSchema, MissingReference, shown
+from schemas.errors import InvalidSchemaError, MissingReferenceError, shown
 from schemas.json_schema.documents import (
     META_SCHEMA,
     ONE_SCHEMA,
@@ -135,7 +135,7 @@ class Linker:
     def _refuse(self, path: _Path, cause: str) -> None:
         """A stored schema is used without the part that is refused."""
         if not self._stored:
-            raise InvalidSchema(f"The schema at {shown(_pointer(path))} {cause}.")
+            raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")
 
     def _node(self, source: Any, resource: Resource, path: _Path) -> Node:
         if not isinstance(source, dict | bool):
@@ -212,7 +212,7 @@ class Linker:
         if home is None:
             if self._stored or META_SCHEMA.fullmatch(name):
                 return None
-            raise MissingReference(
+            raise MissingReferenceError(
                 f"The schema at {shown(_pointer(path))} refers to {shown(name)}, which is none of its references; "
                 "nothing is fetched from a network or a file.",
                 name,

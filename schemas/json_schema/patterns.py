@@ -12,7 +12,7 @@ from typing import Any
 
 from schemas.errors import shown
 from schemas.json_schema.backtracking import longest_text
-from schemas.limits import Budget, OverLimit
+from schemas.limits import Budget, LimitExceededError
 
 # For all patterns of a schema. `regex` writes out `x{1000}`, so a repeated part counts as often as it is repeated.
 MAX_PATTERN_PARTS = 100_000
@@ -92,7 +92,7 @@ class Matcher:
 
     def finds(self, pattern: Pattern, text: str) -> bool:
         if len(text) > pattern.longest_text:
-            raise OverLimit(
+            raise LimitExceededError(
                 f"The pattern {shown(pattern.text)} repeats a group, so it has a limit of "
                 f"{int(pattern.longest_text):,} characters, and the string has {len(text):,}."
             )
@@ -104,4 +104,6 @@ class Matcher:
             pass
         finally:
             self._seconds_left -= time.thread_time() - start
-        raise OverLimit(f"The pattern {shown(pattern.text)} takes more than the limit of {MAX_MATCH_SECONDS:g} second.")
+        raise LimitExceededError(
+            f"The pattern {shown(pattern.text)} takes more than the limit of {MAX_MATCH_SECONDS:g} second."
+        )

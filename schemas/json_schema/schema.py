@@ -9,7 +9,7 @@ from typing import Any, Self
 import msgspec
 
 from schemas import json_text
-from schemas.errors import InvalidValue
+from schemas.errors import InvalidValueError
 from schemas.json_schema import compatibility
 from schemas.json_schema.documents import Document
 from schemas.json_schema.nodes import Linker
@@ -48,7 +48,7 @@ class JsonSchema(Schema):
             text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
             data = text.encode()
         except (ValueError, TypeError) as error:
-            raise InvalidValue(f"The value is not JSON: {error}.") from None
+            raise InvalidValueError(f"The value is not JSON: {error}.") from None
         json_text.check_nesting(text, "value", _MAX_CONTAINERS)
         validate(self._graph, value)
         return data
@@ -60,4 +60,4 @@ class JsonSchema(Schema):
             json_text.check_nesting(text, "value", _MAX_CONTAINERS)
             return msgspec.json.decode(text)
         except (UnicodeDecodeError, msgspec.DecodeError) as error:
-            raise InvalidValue(f"The value is not JSON: {error}.") from None
+            raise InvalidValueError(f"The value is not JSON: {error}.") from None

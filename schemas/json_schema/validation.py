@@ -7,7 +7,7 @@ from collections.abc import Callable
 from fractions import Fraction
 from typing import Any, TypeAlias
 
-from schemas.errors import Misfit, shown
+from schemas.errors import MismatchError, shown
 from schemas.json_schema.documents import Resource
 from schemas.json_schema.nodes import Graph, Node, comparable, is_number
 from schemas.json_schema.patterns import Matcher
@@ -62,7 +62,7 @@ class _Validation:
         keywords = node.keywords
         self._budget.spend(1 + len(keywords) // 4)
         if node.source is False:
-            raise Misfit("is not allowed")
+            raise MismatchError("is not allowed")
         rest = keywords.get("unevaluatedProperties" if isinstance(value, dict) else "unevaluatedItems")
         own: Seen = set() if rest else seen
         self._scope.append(node.resource)
@@ -80,11 +80,11 @@ class _Validation:
         finally:
             self._scope.pop()
 
-    def _attempt(self, node: Node, value: Any, seen: Seen) -> Misfit | None:
+    def _attempt(self, node: Node, value: Any, seen: Seen) -> MismatchError | None:
         own: Seen = None if seen is None else set()
         try:
             self.check(node, value, own)
-        except Misfit as misfit:
+        except MismatchError as misfit:
             return misfit.with_traceback(None)
         if seen is not None and own:
             self._budget.spend(len(own) // 16)
@@ -96,33 +96,33 @@ class _Validation:
         for key in keys:
             try:
                 self.check(node, value[key], None)
-            except Misfit as misfit:
+            except MismatchError as misfit:
                 raise misfit.at(key) from None
         if seen is not None:
             seen.update(keys)
 
     def type(self, node: Node, types: tuple[str, ...], value: Any, seen: Seen) -> None:
         if not any(_IS[each](value) for each in types):
-            raise Misfit(f"is not of type {' or '.join(types)}", value)
+            raise MismatchError(f"is not of type {' or '.join(types)}", value)
 
     def enum(self, node: Node, allowed: dict[Any, Any], value: Any, seen: Seen) -> None:
         if comparable(value, self._budget) not in allowed:
-            raise Misfit("is none of the values that the schema lists", value)
+            raise MismatchError("is none of the values that the schema lists", value)
 
     def multiple_of(self, node: Node, factor: float, value: float, seen: Seen) -> None:
         self._budget.spend(4 + (int(value).bit_length() + int(factor).bit_length()) // 64 if is_number(value) else 1)
         if is_number(value) and exact(value) % exact(factor):
-            raise Misfit(f"is not a multiple of {shown(factor)}", value)
+            raise MismatchError(f"is not a multiple of {shown(factor)}", value)
 
     def pattern(self, node: Node, pattern: Any, value: str, seen: Seen) -> None:
         if not self._matcher.finds(pattern, value):
-            raise Misfit(f"does not match the pattern {shown(pattern.text)}", value)
+            raise MismatchError(f"does not match the pattern {shown(pattern.text)}", value)
 
     def required(self, node: Node, names: list[str], value: dict[str, Any], seen: Seen) -> None:
         self._budget.spend(len(names) // 16)
         for name in names:
             if name not in value:
-                raise Misfit("is required, but missing").at(name)
+                raise MismatchError("is required, but missing").at(name)
 
     def properties(self, node: Node, schemas: dict[str, Node], value: dict[str, Any], seen: Seen) -> None:
         self._budget.spend(len(value) // 16)
@@ -145,7 +145,7 @@ class _Validation:
     def property_names(self, node: Node, schema: Node, value: dict[str, Any], seen: Seen) -> None:
         for name in value:
             if self._attempt(schema, name, None):
-                raise Misfit("has a name that 'propertyNames' does not allow").at(name)
+                raise MismatchError("has a name that 'propertyNames' does not allow").at(name)
 
     def dependent(self, node: Node, needs: dict[str, Any], value: dict[str, Any], seen: Seen) -> None:
         self._budget.spend(len(needs) // 16)
@@ -166,13 +166,13 @@ class _Validation:
     def contains(self, node: Node, schema: Node, value: list[Any], seen: Seen) -> None:
         found = [index for index, item in enumerate(value) if not self._attempt(schema, item, None)]
         if not node.keywords.get("minContains", 1) <= len(found) <= node.keywords.get("maxContains", len(value)):
-            raise Misfit(f"has {len(found)} items that fit 'contains', which is too few or too many")
+            raise MismatchError(f"has {len(found)} items that fit 'contains', which is too few or too many")
         if seen is not None and node.resource.draft >= 2020:
             seen.update(found)
 
     def unique_items(self, node: Node, unique: bool, value: list[Any], seen: Seen) -> None:
         if unique and len({comparable(item, self._budget) for item in value}) < len(value):
-            raise Misfit("has an item twice")
+            raise MismatchError("has an item twice")
 
     def all_of(self, node: Node, schemas: list[Node], value: Any, seen: Seen) -> None:
         for schema in schemas:
@@ -183,12 +183,12 @@ class _Validation:
 
     def one_of(self, node: Node, schemas: list[Node], value: Any, seen: Seen) -> None:
         if self._branches(schemas, value, seen, enough=2) > 1:
-            raise Misfit("fits several branches of 'oneOf'", value)
+            raise MismatchError("fits several branches of 'oneOf'", value)
 
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
         """Counts the branches that fit. If none does, the misfit that came farthest is the most useful."""
         fitting = 0
-        farthest = Misfit("fits no branch of the schema", value)
+        farthest = MismatchError("fits no branch of the schema", value)
         for schema in schemas:
             misfit = self._attempt(schema, value, seen)
             if misfit is None:
@@ -203,7 +203,7 @@ class _Validation:
 
     def not_(self, node: Node, schema: Node, value: Any, seen: Seen) -> None:
         if not self._attempt(schema, value, None):
-            raise Misfit("fits the schema under 'not'", value)
+            raise MismatchError("fits the schema under 'not'", value)
 
     def if_(self, node: Node, schema: Node, value: Any, seen: Seen) -> None:
         if branch := node.keywords.get("else" if self._attempt(schema, value, seen) else "then"):
@@ -223,7 +223,7 @@ class _Validation:
 def _check_bound(keyword: str, bound: float, value: Any) -> None:
     kind, holds = _BOUNDS[keyword]
     if _IS[kind](value) and not holds(value if kind == "number" else len(value), bound):
-        raise Misfit(f"breaks '{keyword}': {shown(bound)}", value)
+        raise MismatchError(f"breaks '{keyword}': {shown(bound)}", value)
 
 
 # Each keyword with the values that it applies to. Keywords that are not here are read by their neighbours.

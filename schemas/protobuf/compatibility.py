@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeAlias
 from schemas.errors import shown
 from schemas.limits import MAX_INCOMPATIBILITIES, Walk, comparison_budget, finish
 from schemas.protobuf.elements import SCALARS, Block, Enum, Field, Message, Scope, inside
-from schemas.protobuf.names import Declared, Unit
+from schemas.protobuf.names import Declaration, Unit
 from schemas.schema import Incompatibility, Sides
 
 Faults: TypeAlias = Walk[list[Incompatibility]]
@@ -26,11 +26,11 @@ class _Type(NamedTuple):
     name: str
     # The group of a scalar; an enum is a varint.
     group: str = ""
-    message: Declared | None = None
+    message: Declaration | None = None
     key_and_value: tuple[_Type, ...] = ()
 
 
-class _Place(NamedTuple):
+class _Location(NamedTuple):
     path: str
     subject: str
 
@@ -49,7 +49,7 @@ class _Comparison:
         self._units = (reader, writer)
         self._reader, self._writer = (f"the {side} schema" for side in sides)
         self._budget = comparison_budget()
-        self._results: dict[tuple[Declared, Declared], list[Incompatibility]] = {}
+        self._results: dict[tuple[Declaration, Declaration], list[Incompatibility]] = {}
 
     def files(self) -> Faults:
         reader, writer = self._units
@@ -58,7 +58,7 @@ class _Comparison:
             predicate = (
                 f"is {shown(reader.file.package)} in {self._reader} and {shown(writer.file.package)} in {self._writer}"
             )
-            faults.append(_Place("", "The package").fault("PACKAGE_CHANGED", predicate))
+            faults.append(_Location("", "The package").fault("PACKAGE_CHANGED", predicate))
         return faults + (yield from self._inner(reader, reader.file.package, writer, writer.file.package, writer.file))
 
     def _inner(self, reader: Unit, read_scope: str, writer: Unit, written_scope: str, owner: Scope) -> Faults:
@@ -70,12 +70,12 @@ class _Comparison:
             if read and isinstance(read.element, Message):
                 faults += yield self._messages(read, written)
             elif not message.is_map_entry():
-                place = _Place(written.local_name.replace(".", "/"), f"The message {shown(written.name)}")
+                place = _Location(written.local_name.replace(".", "/"), f"The message {shown(written.name)}")
                 faults.append(place.fault("MESSAGE_REMOVED", f"is in {self._writer}, but not in {self._reader}"))
             del faults[MAX_INCOMPATIBILITIES:]
         return faults
 
-    def _messages(self, reader: Declared, writer: Declared) -> Faults:
+    def _messages(self, reader: Declaration, writer: Declaration) -> Faults:
         if reader is writer or not (isinstance(reader.element, Message) and isinstance(writer.element, Message)):
             return []
         if (reader, writer) not in self._results:
@@ -91,20 +91,20 @@ class _Comparison:
             self._results[reader, writer] = faults[:MAX_INCOMPATIBILITIES]
         return self._results[reader, writer]
 
-    def _merged_oneofs(self, message: Declared, oneofs: list[Block], written: Fields) -> Iterator[Incompatibility]:
+    def _merged_oneofs(self, message: Declaration, oneofs: list[Block], written: Fields) -> Iterator[Incompatibility]:
         """A oneof keeps one of its fields, so it must not have two that the writer can set together."""
         for oneof in oneofs:
             before = [written[field.number] for field in oneof.fields if field.number in written]
             if len({block or field for field, block in before}) > 1:
                 several = sum(block is None for _, block in before) > 1
                 names = shown([field.name for field, _ in before])
-                place = _Place(_path(message, oneof), f"The oneof {shown(oneof.name)} of {shown(message.name)}")
+                place = _Location(_path(message, oneof), f"The oneof {shown(oneof.name)} of {shown(message.name)}")
                 predicate = f"has the fields {names} in {self._reader}, which can be set together in {self._writer}"
                 yield place.fault(
                     "MULTIPLE_FIELDS_MOVED_TO_ONEOF" if several else "FIELD_MOVED_TO_EXISTING_ONEOF", predicate
                 )
 
-    def _added_and_removed(self, message: Declared, read: Fields, written: Fields) -> Iterator[Incompatibility]:
+    def _added_and_removed(self, message: Declaration, read: Fields, written: Fields) -> Iterator[Incompatibility]:
         self._budget.spend(len(read) + len(written))
         remaining = {block.name for _, block in read.values() if block}
         remaining |= {block.name for number, (_, block) in written.items() if block and number in read}
@@ -118,7 +118,9 @@ class _Comparison:
                 predicate = f"is in the oneof {shown(oneof.name)} in {here}, but {there} lacks it"
                 yield _place(message, field, oneof).fault("ONEOF_FIELD_REMOVED", predicate)
 
-    def _fields(self, reader: Declared, read: Field, oneof: Block | None, writer: Declared, written: Field) -> Faults:
+    def _fields(
+        self, reader: Declaration, read: Field, oneof: Block | None, writer: Declaration, written: Field
+    ) -> Faults:
         now, before = _type_of(read, reader), _type_of(written, writer)
         error_type, faults = yield from self._types(now, before)
         if error_type:
@@ -158,7 +160,7 @@ def _by_number(message: Message) -> Fields:
     return {field.number: (field, oneof) for field, oneof in message.all_fields() if not field.group}
 
 
-def _type_of(field: Field, owner: Declared) -> _Type:
+def _type_of(field: Field, owner: Declaration) -> _Type:
     if field.key_type:
         return _map(_plain(field.key_type, owner), _plain(field.type, owner))
     plain = _plain(field.type, owner)
@@ -171,7 +173,7 @@ def _map(key: _Type, value: _Type) -> _Type:
     return _Type("map", f"map<{key.name}, {value.name}>", key_and_value=(key, value))
 
 
-def _plain(name: str, owner: Declared) -> _Type:
+def _plain(name: str, owner: Declaration) -> _Type:
     if name in SCALARS:
         return _Type("scalar", name, SCALARS[name])
     declared = owner.unit.type_of(name, owner.name)
@@ -180,10 +182,10 @@ def _plain(name: str, owner: Declared) -> _Type:
     return _Type("message", declared.name if declared else name, message=declared)
 
 
-def _path(message: Declared, oneof: Block | None) -> str:
+def _path(message: Declaration, oneof: Block | None) -> str:
     return message.local_name.replace(".", "/") + (f"/{oneof.name}" if oneof else "")
 
 
-def _place(message: Declared, field: Field, oneof: Block | None) -> _Place:
+def _place(message: Declaration, field: Field, oneof: Block | None) -> _Location:
     subject = f"The field {shown(field.name)} (number {field.number}) of {shown(message.name)}"
-    return _Place(f"{_path(message, oneof)}/{field.number}", subject)
+    return _Location(f"{_path(message, oneof)}/{field.number}", subject)

@@ -14,7 +14,7 @@ from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.descriptor import FieldDescriptor
 
 from schemas.protobuf.elements import Option, Value, Word
-from schemas.protobuf.names import Unit, Visible
+from schemas.protobuf.names import Unit, VisibleNames
 from schemas.protobuf.parser import parse
 from schemas.protobuf.well_known import META_MESSAGES, META_NUMBER, META_OPTIONS, known
 
@@ -31,7 +31,7 @@ def _meta_holder() -> Any:
     messages = META_MESSAGES.replace("map<string, string>", "repeated Pair")
     messages += f"message Pair {{ string key = 1; string value = 2; }} message Holder {{ Meta meta = {META_NUMBER}; }}"
     unit = Unit(parse(f'syntax = "proto3"; {messages}'), stored=False)
-    unit.link(Visible(unit, {}, known))
+    unit.link(VisibleNames(unit, {}, known))
     pool = descriptor_pool.DescriptorPool()
     pool.Add(to_descriptor(unit, "holder.proto", []))
     return message_factory.GetMessageClass(pool.FindMessageTypeByName("Holder"))

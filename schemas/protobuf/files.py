@@ -14,7 +14,7 @@ from schemas.protobuf.well_known import known
 _OWN_NAME = "default"
 
 
-def serialized(unit: Unit, references: Mapping[str, Unit]) -> bytes:
+def serialize_descriptor(unit: Unit, references: Mapping[str, Unit]) -> bytes:
     """Clients load each dependency that the descriptor names, so it names none that has no reference."""
     return bytes(to_descriptor(unit, _OWN_NAME, list(_needed(unit, references))).SerializeToString())
 

@@ -8,7 +8,7 @@ from typing import Any
 from google.protobuf import descriptor_pb2
 from google.protobuf.message import DecodeError
 
-from schemas.errors import InvalidSchema, shown
+from schemas.errors import InvalidSchemaError, shown
 from schemas.limits import MAX_VALUE_PARTS, checked_name
 from schemas.protobuf.descriptor_options import read_options
 from schemas.protobuf.elements import Block, Enum, Field, File, Message, Method, Ranges, Scope, Service
@@ -24,7 +24,7 @@ def from_descriptor(data: bytes) -> File:
         count_parts(descriptor_pb2.FileDescriptorProto.DESCRIPTOR, data, MAX_VALUE_PARTS, "schema")
         return _file(descriptor_pb2.FileDescriptorProto.FromString(data))
     except (DecodeError, UnicodeDecodeError):
-        raise InvalidSchema("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
+        raise InvalidSchemaError("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
 
 
 def _file(given: Any) -> File:
@@ -63,7 +63,7 @@ def _message(given: Any, is_proto3: bool, depth: int) -> Message:
             field.label = None
             oneofs[each.oneof_index].fields.append(field)
         else:
-            raise InvalidSchema(
+            raise InvalidSchemaError(
                 f"The field {shown(field.name)} of {shown(message.name)} is in a oneof that is not there."
             )
     message.oneofs = [each for each in oneofs if each.fields]
@@ -112,5 +112,5 @@ def _text(text: str | bytes) -> str:
 def _name(name: str | bytes) -> str:
     """A name goes into the print as it is, so it must be one word there."""
     if not _NAME.fullmatch(name := _text(name)):
-        raise InvalidSchema(f"The descriptor has {shown(name)} in the place of a name.")
+        raise InvalidSchemaError(f"The descriptor has {shown(name)} in the place of a name.")
     return checked_name(name)

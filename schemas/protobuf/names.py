@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from schemas.errors import InvalidSchema, MissingReference, shown
+from schemas.errors import InvalidSchemaError, MissingReferenceError, shown
 from schemas.limits import Budget, check_definitions, checked_name
 from schemas.protobuf.elements import MAX_NUMBER, SCALARS, Enum, Field, File, Message, Scope, inside
 
@@ -13,7 +13,7 @@ _MAX_STEPS = 300_000
 
 
 @dataclass(frozen=True, eq=False, slots=True)
-class Declared:
+class Declaration:
     name: str
     element: Message | Enum | Field
     unit: Unit
@@ -29,20 +29,20 @@ class Unit:
     def __init__(self, file: File, stored: bool) -> None:
         self.file = file
         self._stored = stored
-        self.types: dict[str, Declared] = {}
-        self.extensions: dict[str, Declared] = {}
+        self.types: dict[str, Declaration] = {}
+        self.extensions: dict[str, Declaration] = {}
         # By scope and by the name as it is written. A stored schema may lack some.
-        self.used: dict[tuple[str, str], Declared] = {}
-        self._visible: Visible | None = None
+        self.used: dict[tuple[str, str], Declaration] = {}
+        self._visible: VisibleNames | None = None
         self._declare(file, file.package)
 
-    def type_of(self, name: str, scope: str) -> Declared | None:
+    def type_of(self, name: str, scope: str) -> Declaration | None:
         return self.used.get((scope, name))
 
-    def extension(self, name: str, scope: str, budget: Budget) -> Declared | None:
+    def extension(self, name: str, scope: str, budget: Budget) -> Declaration | None:
         return _search(name, scope, self._visible.extension, budget) if self._visible else None
 
-    def link(self, visible: Visible) -> None:
+    def link(self, visible: VisibleNames) -> None:
         self._visible = visible
         budget = search_budget()
         for scope, name, user in self._uses():
@@ -87,31 +87,31 @@ class Unit:
         for element in elements:
             name = checked_name(inside(prefix, element.name))
             if name in self.types and not self._stored:
-                raise InvalidSchema(f"The type {shown(name)} is defined twice.")
-            self.types[name] = Declared(name, element, self)
+                raise InvalidSchemaError(f"The type {shown(name)} is defined twice.")
+            self.types[name] = Declaration(name, element, self)
             check_definitions(len(self.types) + len(self.extensions))
             if isinstance(element, Message):
                 self._declare(element, name)
         for field in extensions:
             name = checked_name(inside(prefix, field.name))
-            self.extensions[name] = Declared(name, field, self)
+            self.extensions[name] = Declaration(name, field, self)
 
     def _check_fields(self, message: Message, name: str) -> None:
         taken: dict[int | str, Field] = {}
         for field, _ in () if self._stored else message.all_fields():
             if not 0 < field.number <= MAX_NUMBER:
-                raise InvalidSchema(
+                raise InvalidSchemaError(
                     f"{_subject(field, name)} has the number {field.number}, not one of 1 to {MAX_NUMBER:,}."
                 )
             if (first := taken.setdefault(field.number, field)) is not field:
-                raise InvalidSchema(
+                raise InvalidSchemaError(
                     f"{_subject(field, name)} has the number {field.number}, as {shown(first.name)} has."
                 )
             if taken.setdefault(field.name, field) is not field:
-                raise InvalidSchema(f"{_subject(field, name)} is defined twice.")
+                raise InvalidSchemaError(f"{_subject(field, name)} is defined twice.")
 
 
-class Visible:
+class VisibleNames:
     """The names that a file can use. As in Confluent's registry, these are not only those of its own imports."""
 
     def __init__(self, own: Unit, references: Mapping[str, Unit], known: Callable[[str], Mapping[str, Unit]]) -> None:
@@ -125,17 +125,17 @@ class Visible:
     def has_file(self, name: str) -> bool:
         return name in self._files or name in self._known(name.replace("/", "."))
 
-    def path_of(self, declared: Declared) -> str:
+    def path_of(self, declared: Declaration) -> str:
         if declared.unit in self._paths:
             return self._paths[declared.unit]
         return next(path for path, unit in self._known(declared.name).items() if declared.name in unit.types)
 
-    def type(self, name: str) -> Declared | None:
+    def type(self, name: str) -> Declaration | None:
         if name in self._types:
             return self._types[name]
         return next((unit.types[name] for unit in self._known(name).values() if name in unit.types), None)
 
-    def extension(self, name: str) -> Declared | None:
+    def extension(self, name: str) -> Declaration | None:
         if name in self._extensions:
             return self._extensions[name]
         return next((unit.extensions[name] for unit in self._known(name).values() if name in unit.extensions), None)
@@ -145,7 +145,7 @@ def search_budget() -> Budget:
     return Budget(_MAX_STEPS, f"The names and options take more than the limit of {_MAX_STEPS:,} steps to resolve.")
 
 
-def _search(name: str, scope: str, find: Callable[[str], Declared | None], budget: Budget) -> Declared | None:
+def _search(name: str, scope: str, find: Callable[[str], Declaration | None], budget: Budget) -> Declaration | None:
     if name.startswith("."):
         return find(name[1:])
     while (found := find(inside(scope, name))) is None and scope:
@@ -158,8 +158,8 @@ def _subject(field: Field, scope: str) -> str:
     return f"The field {shown(field.name)} of {shown(scope)}" + (f" in line {field.line}" if field.line else "")
 
 
-def _unknown(name: str, user: str, missing: list[str]) -> InvalidSchema:
+def _unknown(name: str, user: str, missing: list[str]) -> InvalidSchemaError:
     sentence = f"{user} uses the type {shown(name)}, which is not defined"
     if not missing:
-        return InvalidSchema(f"{sentence}.")
-    return MissingReference(f"{sentence}; the import {shown(missing[0])} has no reference.", missing[0])
+        return InvalidSchemaError(f"{sentence}.")
+    return MissingReferenceError(f"{sentence}; the import {shown(missing[0])} has no reference.", missing[0])

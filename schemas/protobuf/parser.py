@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from schemas.errors import shown
-from schemas.limits import MAX_DEPTH, OverLimit
+from schemas.limits import MAX_DEPTH, LimitExceededError
 from schemas.protobuf.elements import (
     MAX_NUMBER,
     SCALARS,
@@ -39,7 +39,7 @@ def parse(text: str) -> File:
 
 def check_braces(depth: int) -> None:
     if depth > MAX_BRACES:
-        raise OverLimit(f"The schema is nested deeper than the limit of {MAX_BRACES} levels.")
+        raise LimitExceededError(f"The schema is nested deeper than the limit of {MAX_BRACES} levels.")
 
 
 class _Parser:

@@ -34,7 +34,7 @@ _ESCAPED = str.maketrans(
 _WORD = re.compile(r"[\w.-]{1,100}(?:(?<=\d[eE])\+\d+)?", re.ASCII)
 
 
-def printed(unit: Unit, style: Style = "plain") -> str:
+def print_file(unit: Unit, style: Style = "plain") -> str:
     return _Printer(unit, style).file()
 
 

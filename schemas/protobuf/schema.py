@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self
 
-from schemas.errors import InvalidSchema
+from schemas.errors import InvalidSchemaError
 from schemas.protobuf import compatibility, well_known
 from schemas.protobuf.elements import File, inside
-from schemas.protobuf.names import Unit, Visible
+from schemas.protobuf.names import Unit, VisibleNames
 from schemas.protobuf.parser import parse
-from schemas.protobuf.printer import printed
+from schemas.protobuf.printer import print_file
 from schemas.schema import Incompatibility, Schema, Sides
 
 if TYPE_CHECKING:
@@ -31,8 +31,8 @@ class ProtobufSchema(Schema):
         super().__init__(references)
         self._others = {name: other._unit for name, other in self.all_references().items()}
         self._unit = Unit(_file_of(text), stored)
-        self._unit.link(Visible(self._unit, self._others, well_known.known))
-        self.text = printed(self._unit)
+        self._unit.link(VisibleNames(self._unit, self._others, well_known.known))
+        self.text = print_file(self._unit)
         self.imports = tuple(each for each in self._unit.imports() if not well_known.is_known(each))
         file = self._with_messages().file
         names = [each.name for each in file.messages or file.enums]
@@ -47,14 +47,14 @@ class ProtobufSchema(Schema):
         return self._others.get(file.public_imports[0], self._unit)
 
     def _normalized(self) -> str:
-        return printed(self._unit, "normalized")
+        return print_file(self._unit, "normalized")
 
     def _formatted(self, format: str) -> str:
         if format == "serialized":
-            from schemas.protobuf.files import serialized
+            from schemas.protobuf.files import serialize_descriptor
 
-            return base64.b64encode(serialized(self._unit, self._others)).decode()
-        return printed(self._unit, "ignore_extensions") if format == "ignore_extensions" else self.text
+            return base64.b64encode(serialize_descriptor(self._unit, self._others)).decode()
+        return print_file(self._unit, "ignore_extensions") if format == "ignore_extensions" else self.text
 
     def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]:
         return compatibility.incompatibilities(self._unit, writer._unit, sides)
@@ -77,19 +77,19 @@ class ProtobufSchema(Schema):
 
 def _file_of(text: str) -> File:
     if not text.strip():
-        raise InvalidSchema("The schema is empty.")
+        raise InvalidSchemaError("The schema is empty.")
     if not _BASE64.fullmatch(text.strip()):
         try:
             text.encode()
         except UnicodeEncodeError:
-            raise InvalidSchema("The schema has half of a surrogate pair.") from None
+            raise InvalidSchemaError("The schema has half of a surrogate pair.") from None
         return parse(text)
     from schemas.protobuf.from_descriptor import from_descriptor
 
     try:
         data = base64.b64decode(text + "==")
     except ValueError:
-        raise InvalidSchema("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
+        raise InvalidSchemaError("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
     file = from_descriptor(data)
     # The print is stored, so it must be a schema that means the same. A descriptor can have names such as `option`.
-    return parse(printed(Unit(file, stored=True)))
+    return parse(print_file(Unit(file, stored=True)))

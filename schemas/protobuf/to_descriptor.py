@@ -7,7 +7,7 @@ from typing import Any
 
 from google.protobuf import descriptor_pb2
 
-from schemas.limits import OverLimit, check_size
+from schemas.limits import LimitExceededError, check_size
 from schemas.protobuf.descriptor_options import write_options
 from schemas.protobuf.elements import MAX_NUMBER, SCALARS, Enum, Field, Message, Ranges, Scope, inside
 from schemas.protobuf.names import Unit
@@ -29,7 +29,7 @@ def to_descriptor(unit: Unit, name: str, dependencies: list[str]) -> Any:
     try:
         _Writer(unit).file(proto)
     except ValueError as error:
-        raise OverLimit(f"The schema has a number that a descriptor cannot hold: {error}.") from None
+        raise LimitExceededError(f"The schema has a number that a descriptor cannot hold: {error}.") from None
     return proto
 
 

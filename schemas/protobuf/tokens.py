@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NoReturn
 
-from schemas.errors import InvalidSchema, shown
+from schemas.errors import InvalidSchemaError, shown
 from schemas.limits import Budget, checked_name
 
 MAX_TOKENS = 400_000
@@ -54,7 +54,7 @@ class Tokens:
         return self._line
 
     def refuse(self, cause: str) -> NoReturn:
-        raise InvalidSchema(f"The schema is not valid in line {self.line()}: {cause}.")
+        raise InvalidSchemaError(f"The schema is not valid in line {self.line()}: {cause}.")
 
     def expected(self, what: str) -> NoReturn:
         self.refuse(f"expected {what}, but found {'the end' if self.kind == 'end' else shown(self.text)}")

@@ -8,12 +8,12 @@ from typing import Any
 from google.protobuf import descriptor_pool, json_format, message_factory
 from google.protobuf.message import DecodeError, EncodeError
 
-from schemas.errors import InvalidValue, shown
+from schemas.errors import InvalidValueError, shown
 from schemas.limits import MAX_VALUE_PARTS, check_depth
 from schemas.protobuf.elements import Scope, inside
 from schemas.protobuf.files import descriptors
 from schemas.protobuf.names import Unit
-from schemas.protobuf.wire import ANY, MAX_MESSAGE_DEPTH, Parts, count_parts, packed_type, read_varint
+from schemas.protobuf.wire import ANY, MAX_MESSAGE_DEPTH, PartCounter, count_parts, packed_type, read_varint
 
 _CAUSE_CHARACTERS = 300
 
@@ -27,7 +27,7 @@ class Codec:
             for proto in descriptors(unit, references):
                 self._pool.AddSerializedFile(proto.SerializeToString())
         except (TypeError, KeyError, ValueError) as error:
-            raise InvalidValue(f"The schema cannot be used for values: {_cause(error)}.") from None
+            raise InvalidValueError(f"The schema cannot be used for values: {_cause(error)}.") from None
         self._package = messages_of.file.package
         self._names: dict[tuple[int, ...], str] = {}
         self._index(messages_of.file, self._package, ())
@@ -47,7 +47,7 @@ class Codec:
     def encode(self, value: Any, name: str | None) -> bytes:
         indexes = self._find(name)
         message = self._new(self._names[indexes])
-        _count_json(message.DESCRIPTOR, value, Parts(MAX_VALUE_PARTS, "value"), 1, 1)
+        _count_json(message.DESCRIPTOR, value, PartCounter(MAX_VALUE_PARTS, "value"), 1, 1)
         try:
             if not isinstance(value, dict) and not message.DESCRIPTOR.full_name.startswith("google.protobuf."):
                 raise TypeError(f"{shown(value)} is not an object")
@@ -63,7 +63,9 @@ class Codec:
             OverflowError,
         ) as error:
             others = " The schema has other messages: name one." if name is None and len(self._names) > 1 else ""
-            raise InvalidValue(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.{others}") from None
+            raise InvalidValueError(
+                f"The value is no {shown(self._names[indexes])}: {_cause(error)}.{others}"
+            ) from None
 
     def message_of(self, data: bytes) -> str:
         return self._names[_read_indexes(data)[0]]
@@ -72,9 +74,11 @@ class Codec:
         try:
             indexes, start = _read_indexes(data)
         except DecodeError:
-            raise InvalidValue("The value does not begin with the indexes of a message.") from None
+            raise InvalidValueError("The value does not begin with the indexes of a message.") from None
         if indexes not in self._names:
-            raise InvalidValue(f"The value has the message indexes {shown(list(indexes))}, which the schema lacks.")
+            raise InvalidValueError(
+                f"The value has the message indexes {shown(list(indexes))}, which the schema lacks."
+            )
         message = self._new(self._names[indexes])
         try:
             count_parts(message.DESCRIPTOR, data[start:], MAX_VALUE_PARTS, "value")
@@ -94,16 +98,16 @@ class Codec:
             LookupError,
             OverflowError,
         ) as error:
-            raise InvalidValue(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.") from None
+            raise InvalidValueError(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.") from None
 
     def _find(self, name: str | None) -> tuple[int, ...]:
         if not self._names:
-            raise InvalidValue("The schema has no message.")
+            raise InvalidValueError("The schema has no message.")
         if name is None:
             return (0,)
         indexes = self._indexes.get(name.removeprefix(".")) or self._indexes.get(inside(self._package, name))
         if indexes is None:
-            raise InvalidValue(f"The schema has no message {shown(name)}; it has {shown(list(self._indexes))}.")
+            raise InvalidValueError(f"The schema has no message {shown(name)}; it has {shown(list(self._indexes))}.")
         return indexes
 
 
@@ -130,7 +134,7 @@ def _read_indexes(data: bytes) -> tuple[tuple[int, ...], int]:
     return tuple(indexes) or (0,), position
 
 
-def _count_json(descriptor: Any, value: Any, parts: Parts, messages: int, depth: int) -> None:
+def _count_json(descriptor: Any, value: Any, parts: PartCounter, messages: int, depth: int) -> None:
     """The counterpart of `count_parts` for JSON. `descriptor` is None below a field that is no message."""
     parts.budget.spend()
     check_depth(depth, "value")

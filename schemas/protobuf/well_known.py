@@ -7,7 +7,7 @@ from functools import cache
 from importlib import import_module
 
 from schemas.protobuf.elements import File
-from schemas.protobuf.names import Unit, Visible
+from schemas.protobuf.names import Unit, VisibleNames
 from schemas.protobuf.parser import parse
 
 _MODULES = {
@@ -52,7 +52,7 @@ def is_known(path: str) -> bool:
 def _units(package: str) -> dict[str, Unit]:
     units = {path: Unit(file, stored=True) for path, file in _files(package).items()}
     for unit in units.values():
-        unit.link(Visible(unit, units, lambda name: {} if name.startswith(package) else known(name)))
+        unit.link(VisibleNames(unit, units, lambda name: {} if name.startswith(package) else known(name)))
     return units
 
 

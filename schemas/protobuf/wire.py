@@ -12,7 +12,7 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from schemas.limits import CHARACTERS_A_PART, CONTAINER_PARTS, Budget, OverLimit
+from schemas.limits import CHARACTERS_PER_PART, CONTAINER_PARTS, Budget, LimitExceededError
 
 # The library's own limit.
 MAX_MESSAGE_DEPTH = 100
@@ -20,7 +20,7 @@ ANY = "google.protobuf.Any"
 _VARINT, _FIXED64, _SIZED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 
 
-class Parts:
+class PartCounter:
     """Counts the parts of one value. A message counts with all its fields, because its JSON has their defaults."""
 
     def __init__(self, limit: int, subject: str) -> None:
@@ -30,17 +30,19 @@ class Parts:
 
     def add_message(self, descriptor: Any, depth: int) -> None:
         if depth > MAX_MESSAGE_DEPTH:
-            raise OverLimit(f"The {self._subject} is nested deeper than the limit of {MAX_MESSAGE_DEPTH} messages.")
+            raise LimitExceededError(
+                f"The {self._subject} is nested deeper than the limit of {MAX_MESSAGE_DEPTH} messages."
+            )
         if descriptor.full_name not in self._weights:
             names = [field.name for field in descriptor.fields]
             self._weights[descriptor.full_name] = (
-                CONTAINER_PARTS + len(names) + len("".join(names)) // CHARACTERS_A_PART
+                CONTAINER_PARTS + len(names) + len("".join(names)) // CHARACTERS_PER_PART
             )
         self.budget.spend(self._weights[descriptor.full_name])
 
     def of_constant(self, enum: Any) -> int:
         if enum.full_name not in self._weights:
-            self._weights[enum.full_name] = 1 + max(len(each.name) for each in enum.values) // CHARACTERS_A_PART
+            self._weights[enum.full_name] = 1 + max(len(each.name) for each in enum.values) // CHARACTERS_PER_PART
         return self._weights[enum.full_name]
 
 
@@ -62,10 +64,10 @@ def read_varint(data: bytes | memoryview, position: int) -> tuple[int, int]:
 
 def count_parts(descriptor: Any, data: bytes, limit: int, subject: str) -> None:
     """Raises OverLimit, or DecodeError."""
-    _count(descriptor, _fields(memoryview(data)), Parts(limit, subject), 1)
+    _count(descriptor, _fields(memoryview(data)), PartCounter(limit, subject), 1)
 
 
-def _count(descriptor: Any, fields: Iterator[tuple[int, int, memoryview]], parts: Parts, depth: int) -> None:
+def _count(descriptor: Any, fields: Iterator[tuple[int, int, memoryview]], parts: PartCounter, depth: int) -> None:
     parts.add_message(descriptor, depth)
     declared = descriptor.fields_by_number
     of_any: dict[int, memoryview] = {}

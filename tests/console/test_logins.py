@@ -13,7 +13,7 @@ import pytest
 from client.acls import Entry, Pattern, create_acls
 from client.addresses import Address, parse_addresses
 from client.client import Client
-from client.errors import ClientError, LoginRefused, Unreachable
+from client.errors import ClientError, LoginRefusedError, UnreachableError
 from client.settings import Settings
 from client.topics import NewTopic, create_topic, topic_names
 from client.users import NewPassword, alter_passwords
@@ -45,7 +45,7 @@ def node(served: Served) -> Iterator[Secured]:
 def _is_accepted(logins: Logins, credentials: Credentials) -> bool:
     try:
         logins.visitor(credentials)
-    except LoginRefused:
+    except LoginRefusedError:
         return False
     return True
 
@@ -121,7 +121,7 @@ def test_a_cluster_that_cannot_check_a_login_lets_nobody_in(node: Secured) -> No
     open_listener = [next(iter(node.admin.view().nodes.values())).address]
     with pytest.raises(ClientError, match="takes no logins"):
         Logins(open_listener, Settings()).visitor(anybody)
-    with pytest.raises(LoginRefused, match="takes no password"):
+    with pytest.raises(LoginRefusedError, match="takes no password"):
         Logins(open_listener, WITHOUT_CREDENTIALS).visitor(anybody)
-    with pytest.raises(Unreachable):
+    with pytest.raises(UnreachableError):
         Logins(parse_addresses(f"127.0.0.1:{free_ports(1)[0]}"), WITHOUT_CREDENTIALS).visitor(anybody)

@@ -12,7 +12,7 @@ from threading import Event
 from typing import Final, TypeVar
 
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable, Unsupported
+from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
 from protocol.errors import ErrorCode
 from zookeeper.bridge.brokers import plan_brokers
 from zookeeper.bridge.configs import plan_configs
@@ -139,13 +139,13 @@ class Bridge:
         what = described(wish.request)
         try:
             refused = carry_out(wish.request, self._client)
-        except (Refused, Impossible, Unsupported) as error:
-            if isinstance(error, Refused) and error.code == ErrorCode.REQUEST_TIMED_OUT:
+        except (RefusedError, Impossible, UnsupportedApiError) as error:
+            if isinstance(error, RefusedError) and error.code == ErrorCode.REQUEST_TIMED_OUT:
                 self._tell(f"not done yet: {what}")
                 return False
             self._say(f"refused: {what}: {error}")
             self._session.apply(wish.if_refused, self._watching.tree)
-        except Unreachable:
+        except UnreachableError:
             if not isinstance(wish.request, Alter) or not wish.request.path.startswith(BROKER_CONFIGS):
                 raise
             self._tell(f"not done yet, since the broker does not answer: {what}")

@@ -13,7 +13,7 @@ from typing import Final
 from client.client import Client
 from client.cluster import describe_quorum
 from client.configs import BROKER, TOPIC, Resource, describe_configs
-from client.errors import Refused, Unreachable
+from client.errors import RefusedError, UnreachableError
 from client.quotas import describe_quotas
 from client.reassignments import reassignments
 from client.topics import everything
@@ -104,14 +104,14 @@ class Reading:
     def _read_broker(self, name: str) -> None:
         try:
             self._read(BROKER, [name], BROKER_CONFIGS, OF_ALL_BROKERS if name == DEFAULT else OF_BROKER)
-        except Unreachable:
+        except UnreachableError:
             return  # It is on its way out, and not worth waiting for.
 
     def _read(self, type_: int, names: Sequence[str], folder: str, source: int) -> None:
         resources = [Resource(type_, "" if name == DEFAULT else name) for name in names]
         try:
             found = describe_configs(self._client, resources)
-        except Refused as error:
+        except RefusedError as error:
             if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 return  # One was deleted just now. The others come at the next look.
             raise

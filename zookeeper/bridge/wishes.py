@@ -7,7 +7,7 @@ from typing import Final
 from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs
 from client.elections import elect_leaders
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from client.listing import some_of
 from client.quotas import alter_quotas
 from client.reassignments import reassign
@@ -37,7 +37,7 @@ def carry_out(request: Request, client: Client) -> list[str]:
                 raise Impossible("its node does not give replicas to partitions from 0 on")
             try:
                 create_topic(client, NewTopic(request.name, assignment=request.assignment, configs=request.config))
-            except Refused as error:
+            except RefusedError as error:
                 if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:  # Then it was made before the bridge could say so.
                     raise
         case AddPartitions():
@@ -45,7 +45,7 @@ def carry_out(request: Request, client: Client) -> list[str]:
         case DeleteTopic():
             try:
                 delete_topic_with_id(client, request.id)
-            except Refused as error:
+            except RefusedError as error:
                 if error.code != ErrorCode.UNKNOWN_TOPIC_ID:
                     raise
         case Reassign():

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from client.interrupts import tidied_by
+from client.interrupts import cleanup_on_interrupt
 from config.definition import ConfigError
 from config.node_config import NodeConfig
 from config.properties import load_node_config
@@ -171,7 +171,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], wishes: Wishes, say: 
     """Says what the nodes will say about their files. Raises MigrationError if one of them could not start."""
     told: set[str] = set()
     temporary = tempfile.TemporaryDirectory()
-    with temporary as directory, tidied_by(temporary.cleanup):
+    with temporary as directory, cleanup_on_interrupt(temporary.cleanup):
         for broker in brokers:
             path = Path(directory) / Path(broker.file).name
             path.write_text(plan.properties[broker.id])

@@ -8,7 +8,7 @@ import msgspec
 
 from client.client import Client
 from client.configs import BROKER, GROUP, TOPIC, Resource, describe_configs
-from client.errors import Refused, Unsupported
+from client.errors import RefusedError, UnsupportedApiError
 from client.features import describe_features
 from client.groups import Group
 from client.offsets import leaders
@@ -29,13 +29,13 @@ def look(client: Client, group: Group) -> DeadLetters | None:
     """Returns None if the group names no such topic, or if the user may not see its settings."""
     try:
         name = _values(client, Resource(GROUP, group.id), TOPIC_NAME).get(TOPIC_NAME)
-    except (Refused, Unsupported):
+    except (RefusedError, UnsupportedApiError):
         return None
     if not name:
         return None
     try:
         return _checked(client, name, group.coordinator.id)
-    except Refused as error:
+    except RefusedError as error:
         return DeadLetters(topic=name, refusal=str(error))
 
 

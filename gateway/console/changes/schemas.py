@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from client.errors import ClientError
-from client.schemas.errors import RegistryRefused
+from client.schemas.errors import RegistryRefusedError
 from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference, Registry
 from gateway.console.asked import Asked, Fields
 from gateway.console.pages import address
@@ -37,7 +37,7 @@ def draft(asked: Asked) -> Mapping[str, Any]:
 def _checked(registry: Registry, subject: str, definition: Definition) -> dict[str, Any]:
     try:
         latest = registry.version(subject)
-    except RegistryRefused as error:
+    except RegistryRefusedError as error:
         if error.status != 404:
             raise
         registry.parsed(definition)

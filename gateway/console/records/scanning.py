@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
-from client.reader import How, Reader
+from client.reader import FetchConfig, Reader
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row, row_of
 from protocol.errors import DecodeError, ErrorCode
@@ -18,7 +18,7 @@ from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
-HOW: Final = How(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
+HOW: Final = FetchConfig(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
 PATIENCE_S: Final = 8.0
 """For how long nothing may come before the page tells why."""
 
@@ -95,7 +95,7 @@ class _Scan:
             if fetched:
                 heard_s = time.monotonic()
             elif time.monotonic() - heard_s > PATIENCE_S:
-                raise Unreachable(self._said or f"{self._topic} has not been read for {PATIENCE_S:g} s")
+                raise UnreachableError(self._said or f"{self._topic} has not been read for {PATIENCE_S:g} s")
             for each in fetched:
                 if each.partition.partition in self._left and self._is_done_with(each):
                     del self._left[each.partition.partition]
@@ -108,7 +108,7 @@ class _Scan:
         if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             return True  # Its records were deleted a moment ago.
         if fetched.error_code:
-            raise Refused(fetched.error_code, None, "read", topic=self._topic)
+            raise RefusedError(fetched.error_code, None, "read", topic=self._topic)
         if fetched.is_at_end:
             return True
         try:

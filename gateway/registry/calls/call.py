@@ -15,7 +15,7 @@ from gateway.registry.state.finding import LATEST
 from gateway.registry.state.records import NUMBER_MAX, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_named, context_of, joined, within
-from schemas import InvalidSchema
+from schemas import InvalidSchemaError
 
 T = TypeVar("T")
 
@@ -100,7 +100,7 @@ class Call:
         format = self.request.text("format")
         try:
             return self.state.parser.schema(version).formatted(format) if format else version.schema
-        except InvalidSchema as error:
+        except InvalidSchemaError as error:
             raise errors.invalid_schema(str(error)) from None
 
     def content_of(self, version: Version) -> dict[str, Any]:

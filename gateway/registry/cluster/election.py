@@ -19,8 +19,8 @@ from typing import Final
 import msgspec
 
 from client.client import Client
-from client.errors import ClientError, Refused
-from client.membership import Application, Membership
+from client.errors import ClientError, RefusedError
+from client.membership import JoinOptions, Membership
 from gateway.registry.cluster.ballots import PROTOCOL, PROTOCOL_TYPE, Identity, assigned, identity_in, leader_in
 from gateway.registry.options import Options
 from protocol.errors import ErrorCode
@@ -46,7 +46,7 @@ class Election:
         self._connect = connect
         self._on_leading = on_leading
         metadata = msgspec.json.encode(own)
-        application = Application(
+        application = JoinOptions(
             options.group,
             f"barnabas-registry-{sha256(metadata).hexdigest()[:16]}",
             PROTOCOL_TYPE,
@@ -123,7 +123,7 @@ class Election:
 
     def _after(self, error: ClientError) -> float | None:
         """Takes in a failure. Returns the pause before the next attempt, if it is not the usual one."""
-        code = error.code if isinstance(error, Refused) else None
+        code = error.code if isinstance(error, RefusedError) else None
         if code in (*_JOIN_AGAIN, ErrorCode.FENCED_INSTANCE_ID):
             self._is_joined = False
             if code != ErrorCode.REBALANCE_IN_PROGRESS:
@@ -131,7 +131,7 @@ class Election:
         if code == ErrorCode.FENCED_INSTANCE_ID:
             self._report(f"another registry has the address {self.own.url}: give each its own host.name")
             return self._session_s
-        if isinstance(error, Refused) and error.is_passing:
+        if isinstance(error, RefusedError) and error.is_passing:
             self.problem = str(error)
         elif code not in _JOIN_AGAIN:
             self._report(str(error))

@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 
 from client.schemas.access import PREFIX, Access, access_of
-from client.schemas.errors import RegistryDown, RegistryRefused
+from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 from client.schemas.transport import Transport
 from gateway.http.api import ApiError
 from gateway.registry.cluster.ballots import Identity
@@ -41,11 +41,11 @@ class Forwarder:
         transport = Transport(leader.url, access, timeout_s)
         try:
             return transport.ask(errand.method, errand.address, errand.body)
-        except RegistryRefused as error:
+        except RegistryRefusedError as error:
             raise ApiError(
                 error.code if str(error.code)[:3] == str(error.status) else error.status, str(error)
             ) from None
-        except RegistryDown as error:
+        except RegistryUnavailableError as error:
             raise ApiError(errors.FORWARDING_FAILED, f"The change was not forwarded to the leader. {error}") from None
         finally:
             transport.close()

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 from starlette.concurrency import run_in_threadpool
 
 from client.client import Client
-from client.errors import Unreachable, check
+from client.errors import UnreachableError, check
 from gateway.http.api import ApiError
 from gateway.http.clients import Clients
 from gateway.http.logins import Visitor
@@ -63,6 +63,6 @@ class Rights:
         if topic.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             return 0
         if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise Unreachable(f"The broker does not know the topic {self._topic} yet")
+            raise UnreachableError(f"The broker does not know the topic {self._topic} yet")
         check(topic.error_code)
         return max(topic.topic_authorized_operations, 0)

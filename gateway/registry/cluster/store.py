@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from client.errors import ClientError, Refused, Unreachable
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST
 from gateway.registry.cluster.topic import PRODUCER_ID, Topic
@@ -82,7 +82,9 @@ class Store:
             if not self._turn.wait_for(
                 lambda: self.is_loaded and self.place.offset >= offset, until_s - time.monotonic()
             ):
-                raise Unreachable(f"The registry has not read its topic to the end: {self.problem or 'it is slow'}")
+                raise UnreachableError(
+                    f"The registry has not read its topic to the end: {self.problem or 'it is slow'}"
+                )
 
     def _run(self) -> None:
         pause_s = PAUSE_S
@@ -120,7 +122,7 @@ class Store:
                 self._apply(self._topic.fetch(self.place.offset))
             except DecodeError as error:
                 raise ClientError(f"The topic is damaged at offset {self.place.offset}: {error}") from None
-            except Refused as error:
+            except RefusedError as error:
                 if error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
                     self._topic_id = None
                 raise

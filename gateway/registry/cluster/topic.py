@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
-from client.errors import ClientError, Refused, Unreachable, check
+from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.fetched import Fetched
 from client.offsets import LATEST, offsets_from
 from client.topics import NewTopic, create_topic
@@ -82,7 +82,7 @@ class Topic:
         def attempt(leader: int, _: Uuid) -> int:
             found = offsets_from(self._client, leader, {self._partition: place})
             if not found:
-                raise Unreachable(f"Broker {leader} does not lead {self._partition} at this moment")
+                raise UnreachableError(f"Broker {leader} does not lead {self._partition} at this moment")
             return found[self._partition].offset
 
         return self._at_leader(attempt)
@@ -132,9 +132,9 @@ class Topic:
         def once() -> T:
             try:
                 return attempt()
-            except Refused as error:
+            except RefusedError as error:
                 if error.code in _REPEATED:
-                    raise Unreachable(f"{self._options.topic}: {error}") from error
+                    raise UnreachableError(f"{self._options.topic}: {error}") from error
                 raise
 
         return self._client.retry(once)
@@ -152,7 +152,7 @@ class Topic:
             check(described.error_code, operation="read", topic=self._options.topic)
             leader = next((each.leader_id for each in described.partitions if each.partition_index == 0), -1)
             if leader < 0:
-                raise Unreachable(f"{self._partition} has no leader at this moment")
+                raise UnreachableError(f"{self._partition} has no leader at this moment")
             self._place = leader, described.topic_id
         return self._place
 
@@ -168,7 +168,7 @@ class Topic:
         configs = {**self._options.topic_configs, _POLICY: "compact"}
         try:
             create_topic(self._client, NewTopic(name, 1, replicas, configs=configs))
-        except Refused as error:
+        except RefusedError as error:
             if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
         else:
@@ -181,7 +181,7 @@ class Topic:
         resource = Resource(TOPIC, name)
         try:
             entries = self._repeating(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
-        except Refused as error:
+        except RefusedError as error:
             if error.right is None:
                 raise
             log.warning("%s of %s is not checked, and must be compact: %s", _POLICY, name, error)

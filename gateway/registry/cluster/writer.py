@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, TypeVar
 
-from client.errors import Unreachable
+from client.errors import UnreachableError
 from gateway.registry.cluster.store import Place, Store
 from gateway.registry.cluster.topic import Topic
 from gateway.registry.state.records import NOOP, Change, Key, Outcome, spelled
@@ -53,7 +53,7 @@ class Writer:
                 if self._append(outcome.changes, place, seen, until_s) and not repairs:
                     return outcome.answer  # type: ignore[return-value]
             time.sleep(PAUSE_S)
-        raise Unreachable(f"The change was not made in time: {self._store.problem or 'other changes came first'}")
+        raise UnreachableError(f"The change was not made in time: {self._store.problem or 'other changes came first'}")
 
     def _append(self, changes: Sequence[Change], place: Place, seen: list[Record], until_s: float) -> bool:
         """Tells whether the changes count, as they were decided at `place`."""

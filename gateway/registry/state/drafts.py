@@ -23,7 +23,7 @@ from gateway.registry.state.parser import check_references, digest, no_reference
 from gateway.registry.state.records import Reference, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import context_of, within
-from schemas import InvalidSchema
+from schemas import InvalidSchemaError
 
 
 class Offer(Json):
@@ -122,7 +122,7 @@ class Draft:
     def _normalized(self) -> str:
         try:
             return self.schema.normalized()
-        except InvalidSchema as error:
+        except InvalidSchemaError as error:
             raise invalid_schema(str(error)) from None
 
     @cached_property

@@ -13,7 +13,7 @@ from gateway.http.api import ApiError
 from gateway.registry.state.errors import invalid_schema
 from gateway.registry.state.records import AVRO, Version
 from gateway.registry.state.subjects import context_of, within
-from schemas import InvalidSchema, Schema, parse
+from schemas import InvalidSchemaError, Schema, parse
 from schemas.limits import MAX_REFERENCES, MAX_SCHEMA_CHARACTERS
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
@@ -72,7 +72,7 @@ class Parser:
         if key not in self._prints:
             try:
                 self._prints[key] = _prints(version, self.schema(version))
-            except (ApiError, InvalidSchema):
+            except (ApiError, InvalidSchemaError):
                 return Prints()
         return self._prints[key]
 
@@ -84,7 +84,7 @@ class Parser:
             if known.language != "PROTOBUF" and _json(known.schema) == _json(other.schema):
                 return True
             return self.schema(known).normalized() == self.schema(other).normalized()
-        except (ApiError, InvalidSchema, msgspec.DecodeError, RecursionError):
+        except (ApiError, InvalidSchemaError, msgspec.DecodeError, RecursionError):
             return False
 
     def forget(self, version: Version) -> None:
@@ -140,7 +140,7 @@ def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: boo
     references = {name: parsed[target] for name, target in zip(names, _targets(version), strict=True)}
     try:
         return parse(version.language, version.schema, references, stored=not is_new)
-    except InvalidSchema as error:
+    except InvalidSchemaError as error:
         origin = f" That is version {version.version} of {version.subject!r}." if version.id > 0 and not is_new else ""
         raise invalid_schema(f"{error}{origin}") from None
 

@@ -13,8 +13,8 @@ from urllib.parse import quote
 import msgspec
 
 from client.addresses import Address
-from client.consumer.backlog import Room
 from client.consumer.consumer import Consumer, ConsumerSettings
+from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST
 from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decoded
@@ -98,7 +98,7 @@ class ConsumerCalls:
         self.instances = Instances(settings)
         self._callers = callers
         self._addresses = addresses
-        self._room = Room(KEPT_BYTES_MAX)
+        self._room = MemoryBudget(KEPT_BYTES_MAX)
         self._settings = settings
 
     def table(self) -> list[tuple[str, str, Handler]]:

@@ -7,8 +7,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from client.producer import NewRecord, NoSuchPartition, Outcome, Written
-from client.schemas.errors import Misfit
+from client.producer import NewRecord, NoSuchPartitionError, Outcome, RecordMetadata
+from client.schemas.errors import SerializationError
 from client.schemas.registry import Definition
 from gateway.http.api import ApiError, Response, json_response
 from gateway.rest import errors
@@ -63,7 +63,7 @@ class _Part(NamedTuple):
     def bytes_of(self, data: msgspec.Raw, index: int) -> bytes | None:
         try:
             return None if data == NULL else self.convert(data)
-        except Misfit as error:
+        except SerializationError as error:
             raise ApiError(errors.BAD_REQUEST, f"records[{index}].{self.name}: {error}{self.advice}") from None
 
 
@@ -84,7 +84,7 @@ def _produce(call: Call) -> Response:
         for index, each in enumerate(given)
     ]
     outcomes = call.caller.write(call.client, call.name("topic"), records)
-    if all(isinstance(each, NoSuchPartition) for each in outcomes):
+    if all(isinstance(each, NoSuchPartitionError) for each in outcomes):
         raise ApiError(errors.PARTITION_NOT_FOUND, str(outcomes[0]))
     offsets = list(map(_offset, outcomes))
     refused = (
@@ -148,7 +148,7 @@ def _refuse_without_schema(name: str) -> Any:
 
 
 def _offset(outcome: Outcome) -> _Offset:
-    if isinstance(outcome, Written):
+    if isinstance(outcome, RecordMetadata):
         return _Offset(outcome.partition, outcome.offset)
     error = errors.explained(outcome)
     return _Offset(None, None, error.code if error.code in _OF_RECORDS else errors.KAFKA_ERROR, str(error))

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from client.schemas.errors import Misfit
+from client.schemas.errors import SerializationError
 from gateway.http.api import ApiError, Request, Response
 from gateway.rest.callers import Caller
 from gateway.rest.errors import FORMAT_MISMATCH, UnreadableRecord
@@ -39,11 +39,11 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
     await request.body()
     try:
         async with asyncio.timeout(timeout_s + JOINING_S), instance.turn:
-            job = instance.submit(lambda consumer: consumer.look(convert, timeout_s, reading.min_bytes, max_bytes))
-            look = await asyncio.wrap_future(job)
+            job = instance.submit(lambda consumer: consumer.poll(convert, timeout_s, reading.min_bytes, max_bytes))
+            result = await asyncio.wrap_future(job)
             if not await request.is_abandoned():
-                instance.submit(lambda consumer: consumer.advance(look))
-                items = look.items
+                instance.submit(lambda consumer: consumer.advance(result))
+                items = result.items
     except TimeoutError:
         if instance.consumer.trouble is not None:
             raise instance.consumer.trouble from None
@@ -71,7 +71,7 @@ def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Rec
         """Keys are often plain strings or numbers, also beside values in another format."""
         try:
             return read(key)
-        except Misfit:
+        except SerializationError:
             return key
 
     def convert(partition: TopicPartition, record: Record) -> bytes:
@@ -79,7 +79,7 @@ def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Rec
         try:
             value = None if record.value is None else read(record.value)
             return msgspec.json.encode(_Told(partition.topic, key, value, partition.partition, record.offset))
-        except (Misfit, UnicodeError) as error:
+        except (SerializationError, UnicodeError) as error:
             raise UnreadableRecord(
                 f"The record at offset {record.offset} of {partition} is not in the consumer's format: {error}; "
                 f"seek to offset {record.offset + 1} to go on"

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from client.configs import TOPIC, Resource, describe_configs
-from client.errors import Refused
+from client.errors import RefusedError
 from client.offsets import EARLIEST, LATEST, offsets_at
 from client.topics import INTERNAL, Partition, Topic, describe_topics, topic_names
 from gateway.http.api import ApiError
@@ -23,7 +23,7 @@ def topic_of(call: Call) -> Topic:
     try:
         if not topic_name_problem(name):
             return describe_topics(call.client, [name])[0]
-    except Refused as refusal:
+    except RefusedError as refusal:
         if refusal.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise
     raise ApiError(UNKNOWN_TOPIC_OR_PARTITION, "Topic not found.")

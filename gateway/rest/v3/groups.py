@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from client.errors import Refused
+from client.errors import RefusedError
 from client.groups import CLASSIC, CONSUMER, DEAD, Group, describe_group, list_groups
-from client.lag import reach_of
+from client.lag import describe_lag
 from gateway.http.api import ApiError
 from gateway.rest.callers import Call
 from gateway.rest.errors import NOT_FOUND
@@ -21,7 +21,7 @@ GROUPS: Final = "consumer-groups"
 def _found(call: Call, name: str) -> Group | None:
     try:
         group = describe_group(call.client, name)
-    except Refused as error:
+    except RefusedError as error:
         if error.code in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.INVALID_GROUP_ID):
             return None
         raise
@@ -107,7 +107,7 @@ def _lags(call: Call, cluster: Cluster) -> list[Resource]:
             log_end_offset=each.end,
             lag=each.lag,
         )
-        for each in reach_of(call.client, group)
+        for each in describe_lag(call.client, group)
         if each.position is not None and each.end is not None
     ]
     return sorted(lags, key=lambda each: -each["lag"])

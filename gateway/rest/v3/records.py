@@ -13,8 +13,8 @@ import msgspec
 from starlette.concurrency import run_in_threadpool
 
 from client.errors import ClientError
-from client.producer import NewRecord, Outcome, Written
-from client.schemas.errors import Misfit
+from client.producer import NewRecord, Outcome, RecordMetadata
+from client.schemas.errors import SerializationError
 from client.schemas.registry import Definition
 from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
@@ -161,7 +161,7 @@ class _Stream:
                 return data
             chosen = self._choose(_choice(self._topic, part, kind, given))
             data = self.caller.subjects.serde.encode_json(bytes(given.data), chosen.id)
-        except Misfit as error:
+        except SerializationError as error:
             raise ApiError(BAD_REQUEST, f"{part}: {error}") from None
         told[part] = {
             "type": _TYPES_OF_SCHEMAS[chosen.schema_type],
@@ -184,7 +184,7 @@ class _Stream:
         return chosen
 
     def _answer(self, converted: _Converted, outcome: Outcome) -> dict[str, Any]:
-        if not isinstance(outcome, Written):
+        if not isinstance(outcome, RecordMetadata):
             return _failure(outcome)
         return {
             "error_code": 200,
@@ -199,29 +199,31 @@ class _Stream:
 
 def _without_schema(kind: str, given: _Data) -> bytes:
     if given != _Data(given.data, given.type):
-        raise Misfit(f"the type {kind} has no schema and no subject")
+        raise SerializationError(f"the type {kind} has no schema and no subject")
     if kind == "JSON":
         return compact(given.data)
     if kind == "BINARY":
         return from_base64(given.data)
     value = value_of(bytes(given.data))
     if kind != "STRING":
-        raise Misfit(f"the type must be one of BINARY, JSON, STRING, {', '.join(_TYPES_WITH_SCHEMA)}")
+        raise SerializationError(f"the type must be one of BINARY, JSON, STRING, {', '.join(_TYPES_WITH_SCHEMA)}")
     if not isinstance(value, str):
-        raise Misfit("the data of a STRING must be a string")
+        raise SerializationError("the data of a STRING must be a string")
     return value.encode()
 
 
 def _choice(topic: str, part: str, kind: str, given: _Data) -> Choice:
     if bool(kind) != (given.schema is not None):
-        raise Misfit("type and schema go together; leave out both to use schema_id, schema_version or the latest")
+        raise SerializationError(
+            "type and schema go together; leave out both to use schema_id, schema_version or the latest"
+        )
     if sum(each is not None for each in (given.schema, given.schema_id, given.schema_version)) > 1:
-        raise Misfit("only one of schema, schema_id and schema_version can be given")
+        raise SerializationError("only one of schema, schema_id and schema_version can be given")
     if given.subject is not None and given.subject_name_strategy is not None:
-        raise Misfit("only one of subject and subject_name_strategy can be given")
+        raise SerializationError("only one of subject and subject_name_strategy can be given")
     strategy = (given.subject_name_strategy or TOPIC_NAME).upper()
     if strategy not in _STRATEGIES:
-        raise Misfit(f"subject_name_strategy must be one of {', '.join(_STRATEGIES)}")
+        raise SerializationError(f"subject_name_strategy must be one of {', '.join(_STRATEGIES)}")
     definition = None if given.schema is None else Definition(given.schema, _TYPES_WITH_SCHEMA[kind])
     return Choice(topic, part, given.schema_id, definition, given.schema_version, given.subject, strategy)
 

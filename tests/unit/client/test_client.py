@@ -10,8 +10,15 @@ import pytest
 from broker.security.incoming import Incoming
 from client.addresses import Address
 from client.client import Client
-from client.errors import ClientError, Refused, Unreachable, Unsupported, WrongAddress, with_remedy
-from client.reassignments import reassignments_if_told
+from client.errors import (
+    ClientError,
+    RefusedError,
+    UnreachableError,
+    UnsupportedApiError,
+    WrongAddressError,
+    with_remedy,
+)
+from client.reassignments import reassignments_if_available
 from client.settings import Settings, settings_of
 from client.topics import NewTopic, create_topic, topic_names
 from protocol.errors import ErrorCode
@@ -84,7 +91,7 @@ def test_what_may_pass_is_tried_again_by_way_of_new_metadata() -> None:
 
 def test_a_refusal_is_told_at_once() -> None:
     cluster = Cluster(ErrorCode.INVALID_REPLICATION_FACTOR)
-    with cluster.broker.running(), cluster.client() as client, pytest.raises(Refused) as refusal:
+    with cluster.broker.running(), cluster.client() as client, pytest.raises(RefusedError) as refusal:
         create_topic(client, NewTopic("new"))
     assert refusal.value.code == ErrorCode.INVALID_REPLICATION_FACTOR
     assert "INVALID_REPLICATION_FACTOR" in str(refusal.value)
@@ -93,7 +100,7 @@ def test_a_refusal_is_told_at_once() -> None:
 def test_who_is_not_there_is_waited_for_until_time_is_up() -> None:
     time = Time()
     client = Client([NOBODY], Settings(), clock=lambda: time.now, sleep=time.sleep)
-    with pytest.raises(Unreachable, match=r"within 60 s: 127\.0\.0\.1:1: Connection refused"):
+    with pytest.raises(UnreachableError, match=r"within 60 s: 127\.0\.0\.1:1: Connection refused"):
         topic_names(client)
     assert 58 < time.now <= 60
 
@@ -101,14 +108,14 @@ def test_who_is_not_there_is_waited_for_until_time_is_up() -> None:
 def test_an_address_at_which_nobody_ever_answered_is_given_up_sooner() -> None:
     time = Time()
     client = Client([NOBODY], Settings(contact_timeout_s=10), clock=lambda: time.now, sleep=time.sleep)
-    with pytest.raises(Unreachable, match="within 10 s"):
+    with pytest.raises(UnreachableError, match="within 10 s"):
         topic_names(client)
     assert 8 < time.now <= 10
 
     cluster = Cluster(*[ErrorCode.NOT_CONTROLLER] * 100)
     time = Time()
     answered = cluster.client(time=time, settings=Settings(contact_timeout_s=10))
-    with cluster.broker.running(), answered, pytest.raises(Unreachable, match="within 60 s"):
+    with cluster.broker.running(), answered, pytest.raises(UnreachableError, match="within 60 s"):
         create_topic(answered, NewTopic("new"))
     assert settings_of({"default.api.timeout.ms": "90000"}, Settings(contact_timeout_s=10)).contact_timeout_s == 90
 
@@ -141,7 +148,7 @@ def test_an_advertised_address_that_does_not_work_is_told_at_once_and_soon_given
     with socket.create_server(("127.0.0.1", 0)) as silent:
         advertised = Address("127.0.0.1", silent.getsockname()[1]) if is_silent else NOBODY
         cluster, time, warnings = Misled(advertised), Time(), list[str]()
-        with pytest.raises(WrongAddress) as raised:
+        with pytest.raises(WrongAddressError) as raised:
             cluster.ask(time, warnings)
     fact = f"127.0.0.1:{cluster.broker.port} answers, but broker 1 cannot be reached at {advertised}"
     assert str(raised.value).startswith(fact)
@@ -152,7 +159,7 @@ def test_an_advertised_address_that_does_not_work_is_told_at_once_and_soon_given
 
 def test_one_of_several_brokers_has_time_to_be_taken_for_dead() -> None:
     cluster, time, warnings = Misled(NOBODY, Address("127.0.0.1", 2)), Time(), list[str]()
-    with pytest.raises(WrongAddress):
+    with pytest.raises(WrongAddressError):
         cluster.ask(time, warnings)
     assert 13 < time.now <= 15
 
@@ -164,7 +171,7 @@ def test_one_broker_that_can_be_reached_is_enough_to_begin_with() -> None:
         with other.broker.running():
             client.retry(client.reach_a_node)
         client.close()
-        with pytest.raises(Unreachable):
+        with pytest.raises(UnreachableError):
             client.reach_a_node()
 
 
@@ -172,7 +179,7 @@ def test_a_broker_that_was_reached_before_is_waited_for() -> None:
     cluster, time = Cluster(ErrorCode.NONE), Time()
     with cluster.broker.running(), cluster.client(time=time) as client:
         create_topic(client, NewTopic("new"))
-    with pytest.raises(Unreachable, match="Not done within 60 s"):
+    with pytest.raises(UnreachableError, match="Not done within 60 s"):
         create_topic(client, NewTopic("new"))
     assert 58 < time.now <= 60
 
@@ -180,8 +187,8 @@ def test_a_broker_that_was_reached_before_is_waited_for() -> None:
 def test_an_api_that_the_cluster_has_not_is_told() -> None:
     cluster = Cluster()
     with cluster.broker.running(), cluster.client() as client:
-        assert reassignments_if_told(client) == {}
-        with pytest.raises(Unsupported, match="knows no version of ListGroups"):
+        assert reassignments_if_available(client) == {}
+        with pytest.raises(UnsupportedApiError, match="knows no version of ListGroups"):
             from client.groups import list_groups
 
             list_groups(client)
@@ -200,7 +207,7 @@ def test_an_api_that_the_cluster_has_not_is_told() -> None:
 def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
     stranger = ScriptedBroker(APIS, lambda request: answer)
     address = Address("127.0.0.1", stranger.port)
-    with stranger.running(), Client([address], Settings()) as client, pytest.raises(Unreachable, match=problem):
+    with stranger.running(), Client([address], Settings()) as client, pytest.raises(UnreachableError, match=problem):
         client.ask(MetadataRequest(topics=None), MetadataResponse)
 
 
@@ -226,4 +233,4 @@ async def test_who_is_not_let_in_is_told_why_and_does_not_try_again(client: dict
     async with serving(security=demanding) as harness:
         with pytest.raises(ClientError, match=cause) as raised:
             await asyncio.to_thread(ask, harness.port)
-        assert isinstance(raised.value, Unreachable) is not bool(client)
+        assert isinstance(raised.value, UnreachableError) is not bool(client)

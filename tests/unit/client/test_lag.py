@@ -9,9 +9,9 @@ import pytest
 
 from client.addresses import Address
 from client.client import Client
-from client.errors import Refused
+from client.errors import RefusedError
 from client.groups import committed, delete_group, describe_group
-from client.lag import reach_of, whole_reach_of
+from client.lag import describe_full_lag, describe_lag
 from client.transactions import describe_transaction
 from commands.clusters.main import main
 from protocol.errors import ErrorCode
@@ -144,17 +144,17 @@ def left() -> Iterator[Cluster]:
 def test_partitions_without_an_offset_are_told_and_their_lag_is_not_known(left: Cluster) -> None:
     with Client([Address("127.0.0.1", left.broker.port)]) as client:
         group = describe_group(client, "g")
-        reach = whole_reach_of(client, group)
+        reach = describe_full_lag(client, group)
         assert [(each.partition.partition, each.lag) for each in reach] == [(0, 3), (1, 0), (2, None), (3, 0)]
         # Kafka's command shows no more than these.
-        assert [each.partition.partition for each in reach_of(client, group)] == [0, 1]
+        assert [each.partition.partition for each in describe_lag(client, group)] == [0, 1]
 
 
 def test_topics_that_were_asked_for_count_before_anybody_has_been_given_them() -> None:
     topics = {"given": [(0, 1), (0, 0)], "new": [(0, 8)]}
     cluster = Cluster(topics, {}, subscribed=["given", "new", "no such"], assigned={"given": [0, 1]})
     with cluster.broker.running(), Client([Address("127.0.0.1", cluster.broker.port)]) as client:
-        reach = whole_reach_of(client, describe_group(client, "g"))
+        reach = describe_full_lag(client, describe_group(client, "g"))
     found = {str(each.partition): (each.lag, each.member is not None) for each in reach}
     assert found == {"given-0": (None, True), "given-1": (0, True), "new-0": (None, False)}
 
@@ -176,11 +176,11 @@ def test_who_asks_for_a_group_where_none_ever_was_makes_no_topic_for_groups() ->
     del cluster.topics["__consumer_offsets"]
     with cluster.broker.running(), Client([Address("127.0.0.1", cluster.broker.port)]) as client:
         for ask in (describe_group, delete_group):
-            with pytest.raises(Refused) as refusal:
+            with pytest.raises(RefusedError) as refusal:
                 ask(client, "g")
             assert refusal.value.code == ErrorCode.GROUP_ID_NOT_FOUND
         assert committed(client, "g") == {}
-        with pytest.raises(Refused) as refusal:
+        with pytest.raises(RefusedError) as refusal:
             describe_transaction(client, "x")
         assert refusal.value.code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
         assert not any(isinstance(each, FindCoordinatorRequest) for each in cluster.broker.seen)

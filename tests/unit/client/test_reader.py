@@ -13,7 +13,7 @@ from client.addresses import Address
 from client.client import Client
 from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
-from client.reader import How, Reader
+from client.reader import FetchConfig, Reader
 from commands.clusters.main import main
 from commands.kafka.main import main as kafka_main
 from protocol.errors import ErrorCode
@@ -175,7 +175,7 @@ def test_errors_that_do_not_pass_are_told_once(cluster: Cluster) -> None:
 def test_a_reader_in_the_rack_of_a_follower_reads_there(cluster: Cluster) -> None:
     cluster.preferred = 2
     with Client([cluster.address]) as client:
-        reader = Reader(client, How(rack="near"))
+        reader = Reader(client, FetchConfig(rack="near"))
         reader.add({A: 0})
         assert values(read(reader, lambda found: bool(values(found)))) == [b"a", b"b"]
         assert any(isinstance(each, FetchRequest) for each in cluster.brokers[2].seen)

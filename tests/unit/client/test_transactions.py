@@ -6,11 +6,11 @@ import pytest
 
 from client.addresses import Address
 from client.client import Node
-from client.transactions import Open, Transaction, hanging
+from client.transactions import OpenTransaction, Transaction, hanging
 from protocol.ids import TopicPartition
 
 HERE = TopicPartition("orders", 0)
-OPEN = Open(HERE, start_offset=5, producer_id=7, producer_epoch=3, coordinator_epoch=0, last_ms=0)
+OPEN = OpenTransaction(HERE, start_offset=5, producer_id=7, producer_epoch=3, coordinator_epoch=0, last_ms=0)
 KNOWN = Transaction("shop", "Ongoing", Node(1, Address("a", 1)), 7, 3, 60_000, 0, [HERE])
 
 

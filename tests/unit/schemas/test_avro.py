@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from schemas import InvalidSchema, InvalidValue, MissingReference, parse
+from schemas import InvalidSchemaError, InvalidValueError, MissingReferenceError, parse
 from tests.unit.schemas.support import avro, error_types, record
 
 
@@ -103,14 +103,14 @@ def test_a_type_may_be_used_before_its_definition_and_be_defined_again_in_the_sa
     ],
 )
 def test_refusals(node: Any, sentence: str) -> None:
-    with pytest.raises(InvalidSchema, match=re.escape(sentence)):
+    with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         avro(node)
 
 
 def test_broken_json_is_refused_with_its_line_and_a_missing_type_with_its_name() -> None:
-    with pytest.raises(InvalidSchema, match=r"The schema is not JSON: expecting value at line 2, column 9\."):
+    with pytest.raises(InvalidSchemaError, match=r"The schema is not JSON: expecting value at line 2, column 9\."):
         parse("AVRO", '{\n"type": }')
-    with pytest.raises(MissingReference) as refusal:
+    with pytest.raises(MissingReferenceError) as refusal:
         avro(record("p.R", a="Other"))
     assert refusal.value.name == "p.Other"
 
@@ -120,7 +120,7 @@ def test_a_stored_schema_may_have_the_faults_that_older_registries_accepted() ->
     assert parse("AVRO", text, stored=True).decode(b"\x02x") == {"a": "x"}
     dashed = json.dumps(record("my-type", **{"my-field": {"type": "enum", "name": "E", "symbols": ["a b"]}}))
     assert parse("AVRO", dashed, stored=True).decode(b"\x00") == {"my-field": "a b"}
-    with pytest.raises(InvalidSchema, match="my-type"):
+    with pytest.raises(InvalidSchemaError, match="my-type"):
         parse("AVRO", dashed)
 
 
@@ -244,7 +244,7 @@ def test_blocks_with_their_size_are_read() -> None:
     ],
 )
 def test_values_that_do_not_fit(node: Any, value: Any, sentence: str) -> None:
-    with pytest.raises(InvalidValue, match=re.escape(sentence)):
+    with pytest.raises(InvalidValueError, match=re.escape(sentence)):
         avro(node).encode(value)
 
 
@@ -261,5 +261,5 @@ def test_values_that_do_not_fit(node: Any, value: Any, sentence: str) -> None:
     ],
 )
 def test_bytes_that_do_not_fit(node: Any, data: bytes, sentence: str) -> None:
-    with pytest.raises(InvalidValue, match=re.escape(sentence)):
+    with pytest.raises(InvalidValueError, match=re.escape(sentence)):
         avro(node).decode(data)

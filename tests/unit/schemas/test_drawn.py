@@ -15,7 +15,7 @@ from google.protobuf import descriptor_pool, json_format, message_factory
 from hypothesis import given
 from hypothesis import strategies as st
 
-from schemas import InvalidSchema, InvalidValue, Schema, parse
+from schemas import InvalidSchemaError, InvalidValueError, Schema, parse
 from tests.unit.schemas import drawing
 from tests.unit.schemas.support import avro, drawn, json_schema, proto
 
@@ -54,13 +54,13 @@ def test_a_damaged_text_or_value_is_refused_and_breaks_nothing(random: Random) -
         )
 
     schema, value = any_schema(random)
-    with suppress(InvalidSchema):
+    with suppress(InvalidSchemaError):
         other = parse(schema.schema_type, damaged(schema.text.encode(), b'{}[]",;=.0a ').decode(errors="replace"))
         assert parse(other.schema_type, other.text).text == other.text
         other.incompatibilities(schema)
-        with suppress(InvalidValue):
+        with suppress(InvalidValueError):
             other.encode(value)
-    with suppress(InvalidValue):
+    with suppress(InvalidValueError):
         json.dumps(schema.decode(damaged(schema.encode(value), bytes(range(256)))), allow_nan=False)
 
 
@@ -109,7 +109,7 @@ def test_fastavro_reads_with_a_compatible_schema(random: Random) -> None:
 def accepts(schema: Schema, value: Any) -> bool:
     try:
         return bool(schema.decode(schema.encode(value)) == value)
-    except InvalidValue:
+    except InvalidValueError:
         return False
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from schemas import InvalidSchema, InvalidValue, MissingReference, parse
+from schemas import InvalidSchemaError, InvalidValueError, MissingReferenceError, parse
 from tests.unit.schemas.support import error_types, json_schema
 
 DRAFT_4 = {"$schema": "http://json-schema.org/draft-04/schema#"}
@@ -40,7 +40,7 @@ def test_blanks_do_not_count_and_the_order_of_keys_counts_until_it_is_normalized
     ],
 )
 def test_refusals(node: Any, sentence: str) -> None:
-    with pytest.raises(InvalidSchema, match=re.escape(sentence)):
+    with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         json_schema(node)
 
 
@@ -48,7 +48,7 @@ def test_a_reference_to_a_file_is_not_read(tmp_path: Path) -> None:
     file = tmp_path / "other.json"
     file.write_text('{"type": "string"}')
     for name in (file.as_uri(), str(file)):
-        with pytest.raises(MissingReference, match="nothing is fetched") as refusal:
+        with pytest.raises(MissingReferenceError, match="nothing is fetched") as refusal:
             json_schema({"$ref": name})
         assert refusal.value.name == name
         assert parse("JSON", json.dumps({"$ref": name}), stored=True).encode(1) == b"1"
@@ -70,7 +70,7 @@ def test_a_reference_is_found_by_its_name_or_its_id(outer: dict[str, Any], name:
 
     numbers = with_ids_of("number")
     assert (numbers.imports, numbers.encode(1.5)) == ((name,), b"1.5")
-    with pytest.raises(InvalidValue):
+    with pytest.raises(InvalidValueError):
         numbers.encode("a")
     assert error_types(with_ids_of("integer"), numbers) != []
 
@@ -98,7 +98,7 @@ def test_a_reference_is_found_by_its_name_or_its_id(outer: dict[str, Any], name:
 def test_validation_in_each_draft(node: Any, fits: Any, does_not: Any) -> None:
     schema = json_schema(node)
     assert schema.decode(schema.encode(fits)) == fits
-    with pytest.raises(InvalidValue):
+    with pytest.raises(InvalidValueError):
         schema.encode(does_not)
 
 
@@ -110,14 +110,14 @@ def test_a_refused_value_is_told_its_field() -> None:
         ({}, "The field 'items[0].n' is required, but missing."),
         ({"n": 1, "m": 1}, "The field 'items[0].m' is not allowed."),
     ]:
-        with pytest.raises(InvalidValue, match=re.escape(sentence)):
+        with pytest.raises(InvalidValueError, match=re.escape(sentence)):
             schema.encode({"items": [value]})
 
 
 def test_a_record_is_read_without_validation_but_must_be_json() -> None:
     assert json_schema(False).decode(b'{"a":1}') == {"a": 1}
     for data in (b"", b"{", b"NaN", b"\xff", b"1e999"):
-        with pytest.raises(InvalidValue, match="The value is not JSON"):
+        with pytest.raises(InvalidValueError, match="The value is not JSON"):
             json_schema(True).decode(data)
-    with pytest.raises(InvalidValue, match="The value is not JSON"):
+    with pytest.raises(InvalidValueError, match="The value is not JSON"):
         json_schema(True).encode(float("nan"))

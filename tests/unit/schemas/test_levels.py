@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from schemas import InvalidSchema, Schema, parse
+from schemas import InvalidSchemaError, Schema, parse
 from schemas.levels import Level, check
 from tests.unit.schemas.support import avro, json_schema, record
 
@@ -65,7 +65,7 @@ def test_another_language_is_one_fault() -> None:
 
 
 def test_an_unknown_language_and_a_reference_of_another_are_refused() -> None:
-    with pytest.raises(InvalidSchema, match="'XML' is none of AVRO, JSON, PROTOBUF"):
+    with pytest.raises(InvalidSchemaError, match="'XML' is none of AVRO, JSON, PROTOBUF"):
         parse("XML", "<a/>")
-    with pytest.raises(InvalidSchema, match="The reference 'a' is AVRO, not JSON"):
+    with pytest.raises(InvalidSchemaError, match="The reference 'a' is AVRO, not JSON"):
         parse("JSON", "{}", {"a": INT})

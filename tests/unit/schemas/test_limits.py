@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from schemas import InvalidSchema, InvalidValue, Schema, parse
+from schemas import InvalidSchemaError, InvalidValueError, Schema, parse
 from schemas.json_schema import backtracking, patterns
 from tests.unit.schemas.support import avro, error_types, json_schema, proto, record
 
@@ -91,7 +91,7 @@ REFUSED: dict[str, tuple[Callable[[], object], str]] = {
 @pytest.mark.parametrize("case", REFUSED)
 def test_a_schema_beyond_a_limit_is_refused(case: str) -> None:
     action, limit = REFUSED[case]
-    with pytest.raises(InvalidSchema, match=f"the limit of {limit}"):
+    with pytest.raises(InvalidSchemaError, match=f"the limit of {limit}"):
         action()
 
 
@@ -183,14 +183,14 @@ VALUES: dict[str, tuple[Callable[[], object], str]] = {
 @pytest.mark.parametrize("case", VALUES)
 def test_a_value_beyond_a_limit_is_refused(case: str) -> None:
     action, cause = VALUES[case]
-    with pytest.raises(InvalidValue, match=cause):
+    with pytest.raises(InvalidValueError, match=cause):
         action()
 
 
 def test_a_pattern_that_never_ends_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(patterns, "MAX_MATCH_SECONDS", 0.05)
     endless, text = "^(a|aa)+$", "a" * 100 + "b"
-    with pytest.raises(InvalidValue, match=r"The pattern .* takes more than the limit of 0\.05 second"):
+    with pytest.raises(InvalidValueError, match=r"The pattern .* takes more than the limit of 0\.05 second"):
         json_schema({"pattern": endless}).encode(text)
     old, new = json_schema({"patternProperties": {endless: {}}}), json_schema({"properties": {text: {}}})
     assert error_types(new, old) == ["LIMIT_EXCEEDED"]
@@ -225,7 +225,7 @@ def test_a_pattern_takes_no_string_that_needs_much_memory(monkeypatch: pytest.Mo
         assert tracemalloc.get_traced_memory()[1] <= 120 * backtracking.MAX_POINTS
     finally:
         tracemalloc.stop()
-    with pytest.raises(InvalidValue, match=f"repeats a group, so it has a limit of {len(longest):,} characters"):
+    with pytest.raises(InvalidValueError, match=f"repeats a group, so it has a limit of {len(longest):,} characters"):
         json_schema({"pattern": pattern}).encode(longest + "a")
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from google.protobuf import descriptor_pb2, struct_pb2, timestamp_pb2
 
-from schemas import InvalidSchema, InvalidValue, MissingReference, parse
+from schemas import InvalidSchemaError, InvalidValueError, MissingReferenceError, parse
 from schemas.protobuf.elements import SCALARS
 from tests.unit.schemas.support import error_types, proto
 
@@ -178,7 +178,7 @@ def test_ignore_extensions_leaves_out_custom_options_and_extensions() -> None:
     ],
 )
 def test_refusals(text: str, sentence: str) -> None:
-    with pytest.raises(InvalidSchema, match=re.escape(sentence)):
+    with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         proto(text)
 
 
@@ -192,13 +192,13 @@ def test_refusals(text: str, sentence: str) -> None:
     ],
 )
 def test_texts_that_are_no_schema(text: str, cause: str) -> None:
-    with pytest.raises(InvalidSchema, match=cause):
+    with pytest.raises(InvalidSchemaError, match=cause):
         parse("PROTOBUF", text)
 
 
 def test_a_type_of_an_import_needs_its_reference() -> None:
     text = 'import "google/type/date.proto"; import "a.proto"; message M { a.A a = 1; }'
-    with pytest.raises(MissingReference, match=r"the import 'a\.proto' has no reference"):
+    with pytest.raises(MissingReferenceError, match=r"the import 'a\.proto' has no reference"):
         proto(text)
     inner = proto("package b; message B { int32 n = 1; }")
     schema = proto(
@@ -328,7 +328,7 @@ def test_groups_defaults_and_extensions_of_proto2_have_values() -> None:
     )
     assert parse("PROTOBUF", schema.text).encode({"g": {"n": 1}, "[x]": 2}) == b"\0\x0b\x10\x01\x0c\x48\x02"
     assert schema.decode(b"\0\x0b\x10\x01\x0c\x48\x02") == {"g": {"n": 1}, "[x]": 2}
-    with pytest.raises(InvalidValue, match=r"missing required fields: g\.n"):
+    with pytest.raises(InvalidValueError, match=r"missing required fields: g\.n"):
         schema.encode({"g": {}})
 
 
@@ -339,12 +339,12 @@ def test_values_and_bytes_that_do_not_fit() -> None:
         ({"a": "x"}, "Failed to parse a field"),
         ([], "not an object"),
     ]:
-        with pytest.raises(InvalidValue, match=f"The value is no 'M': .*{cause}"):
+        with pytest.raises(InvalidValueError, match=f"The value is no 'M': .*{cause}"):
             schema.encode(value)
-    with pytest.raises(InvalidValue, match=re.escape("has no message 'N'; it has ['M']")):
+    with pytest.raises(InvalidValueError, match=re.escape("has no message 'N'; it has ['M']")):
         schema.encode({}, "N")
     for data, cause in [(b"", "indexes"), (b"\x02\x02", r"indexes \[1\]"), (b"\x00\x08", "is cut off")]:
-        with pytest.raises(InvalidValue, match=cause):
+        with pytest.raises(InvalidValueError, match=cause):
             schema.decode(data)
-    with pytest.raises(InvalidValue, match="The schema cannot be used for values"):
+    with pytest.raises(InvalidValueError, match="The schema cannot be used for values"):
         proto("enum E { A = 1; } message M {}").encode({})

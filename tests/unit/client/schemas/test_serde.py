@@ -18,7 +18,12 @@ import trustme
 from client.errors import ClientError
 from client.schemas.access import access_of, basic
 from client.schemas.cache import Cache
-from client.schemas.errors import Misfit, RegistryDown, RegistryRefused, UnusableSchema
+from client.schemas.errors import (
+    RegistryRefusedError,
+    RegistryUnavailableError,
+    SerializationError,
+    UnusableSchemaError,
+)
 from client.schemas.registry import Registry
 from client.schemas.serde import MISS_S, MISSES_FREE, PAUSE_S, Decoded, Serde
 from client.schemas.wire import framed, schema_id_in
@@ -102,13 +107,13 @@ def test_a_schema_is_fetched_once_for_both_directions(server: Prepared) -> None:
 def test_data_that_does_not_fit_is_left_alone_or_refused_with_the_cause(server: Prepared) -> None:
     serde = Serde(Registry(server.url))
     assert serde.decode(ANN[:-1]) is None
-    with pytest.raises(Misfit, match="does not fit schema 7"):
+    with pytest.raises(SerializationError, match="does not fit schema 7"):
         serde.read(ANN[:-1])
-    with pytest.raises(Misfit, match="zero byte"):
+    with pytest.raises(SerializationError, match="zero byte"):
         serde.read(b"Ann")
-    with pytest.raises(Misfit, match="name"):
+    with pytest.raises(SerializationError, match="name"):
         serde.encode({"name": 5}, 7)
-    with pytest.raises(Misfit, match=r" 1\.50,"):
+    with pytest.raises(SerializationError, match=r" 1\.50,"):
         serde.encode_json(b'{"name": 1.50}', 7)
 
 
@@ -154,7 +159,7 @@ def test_a_failing_registry_is_told_once_and_left_alone(server: Prepared, answer
 
 def test_the_next_address_serves_and_no_password_is_shown(server: Prepared) -> None:
     down = f"ann:secret@127.0.0.1:{free_ports(1)[0]}"
-    with pytest.raises(RegistryDown, match=r"at http://127\.0\.0\.1:\d+: Connection refused$"):
+    with pytest.raises(RegistryUnavailableError, match=r"at http://127\.0\.0\.1:\d+: Connection refused$"):
         Registry(down).subjects()
     registry = Registry(f"{down}, {server.url}/")
     assert registry.schema(7).name == "User"
@@ -183,7 +188,7 @@ def test_references_are_fetched_also_when_deleted_and_a_circle_is_refused(server
     server.answers["/subjects/a%2Fb/versions/1?deleted=true"] = _version("a/b", USER)
     assert Serde(Registry(server.url)).encode([{"name": None}], 8) == framed(8, b"\x02\0\0")
     server.answers["/subjects/a%2Fb/versions/1?deleted=true"] = _version("a/b", USER, "a/b")
-    with pytest.raises(UnusableSchema, match="lead back to it"):
+    with pytest.raises(UnusableSchemaError, match="lead back to it"):
         Registry(server.url).schema(8)
 
 
@@ -227,9 +232,9 @@ def test_tls_trusts_the_registrys_store_or_else_the_clusters() -> None:
     trust = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": authority.cert_pem.bytes().decode()}
     with _serving(server):
         for properties in (trust, {f"schema.registry.{key}": value for key, value in trust.items()}):
-            with pytest.raises(RegistryRefused, match="not found"):
+            with pytest.raises(RegistryRefusedError, match="not found"):
                 Registry(url, access_of(properties)).subjects()
-        with pytest.raises(RegistryDown, match="its certificate is not trusted"):
+        with pytest.raises(RegistryUnavailableError, match="its certificate is not trusted"):
             Registry(url).subjects()
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from client.errors import Refused, Unreachable
+from client.errors import RefusedError, UnreachableError
 from gateway.http.api import NO_CONTENT, Api, ApiError, Request, Response, Routes
 from protocol.errors import ErrorCode
 from tests.support.asgi import ask
@@ -48,8 +48,8 @@ async def stream(request: Request) -> Response:
 async def fail(request: Request) -> None:
     raise {
         "own": ApiError(40401, "No \ud800"),
-        "right": Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED, None, "read", topic="t"),
-        "away": Unreachable("Nobody is there"),
+        "right": RefusedError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, None, "read", topic="t"),
+        "away": UnreachableError("Nobody is there"),
         "bug": KeyError("secret"),
     }[request.names["how"]]
 

@@ -6,7 +6,7 @@ import pytest
 
 from client.addresses import Address
 from client.client import Client
-from client.errors import Unreachable
+from client.errors import UnreachableError
 from gateway.http.clients import AGE_S, Clients
 
 
@@ -32,8 +32,8 @@ def test_a_client_serves_one_after_the_other_until_it_is_old() -> None:
 
 def test_after_a_refusal_it_is_used_again_and_after_a_fault_it_is_not() -> None:
     clients = Clients(lambda: Closed([Address("127.0.0.1", 1)]))
-    with pytest.raises(Unreachable), clients.lend() as first:
-        raise Unreachable("no answer")
+    with pytest.raises(UnreachableError), clients.lend() as first:
+        raise UnreachableError("no answer")
     with pytest.raises(ValueError), clients.lend() as second:
         assert second is first
         raise ValueError

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from client.errors import LoginRefused
+from client.errors import LoginRefusedError
 from gateway.http.logins import Password, Token
 from gateway.http.visitors import credentials_of
 
@@ -22,5 +22,5 @@ def test_a_token_is_taken_as_it_is() -> None:
 
 @pytest.mark.parametrize("header", ["", "Digest abc", "Basic ???", "Basic ä"])
 def test_other_headers_are_refused(header: str) -> None:
-    with pytest.raises(LoginRefused, match="Basic"):
+    with pytest.raises(LoginRefusedError, match="Basic"):
         credentials_of(header)

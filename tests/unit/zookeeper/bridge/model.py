@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 from client.addresses import Address
 from client.client import Client, ClusterView, Node
-from client.errors import Unreachable
+from client.errors import UnreachableError
 from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse
@@ -97,7 +97,7 @@ class ModelCluster(Client):
 
     def view(self) -> ClusterView:
         if self.is_away:
-            raise Unreachable("nobody is there")
+            raise UnreachableError("nobody is there")
         return ClusterView(CLUSTER_ID, 1, self.brokers)
 
     def ask(self, request: Message, answer: type[Any], to: int = 0, **_: object) -> Any:

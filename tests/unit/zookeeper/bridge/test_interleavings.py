@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from client.errors import Unreachable
+from client.errors import UnreachableError
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.delete_topics import DeleteTopicsRequest
 from protocol.schema import Message
@@ -61,10 +61,10 @@ class Cluster(ModelCluster):
     def ask(self, request: Message, answer: type[Any], to: int = 0, **options: object) -> Any:
         before = len(self.asked)
         if self.fails():
-            raise Unreachable("lost on its way there")
+            raise UnreachableError("lost on its way there")
         response = super().ask(request, answer, to, **options)
         if self.fails():
-            raise Unreachable("lost on its way back")
+            raise UnreachableError("lost on its way back")
         if len(self.asked) > before:
             self.mortal.spend()
         return response
@@ -97,7 +97,7 @@ class World:
             try:
                 if self.bridge.look():
                     return
-            except (Overtaken, Unreachable):
+            except (Overtaken, UnreachableError):
                 continue
             except Killed:
                 self.client.stop()

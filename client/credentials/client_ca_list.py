@@ -22,7 +22,7 @@ NAMES_BYTES_MAX: Final = 30_000
 _SEQUENCE: Final = 0x30
 
 
-def name_authorities(context: ssl.SSLContext, trusted: Iterable[str]) -> None:
+def set_client_ca_list(context: ssl.SSLContext, trusted: Iterable[str]) -> None:
     """Names those who have signed what is trusted by these certificates, if that can be done."""
     names = dict.fromkeys(
         element(_SEQUENCE, name)

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Final, Generic, TypeVar
 
-from client.errors import ClientError, Refused
+from client.errors import ClientError, RefusedError
 from client.fetched import Fetched, batches_of, next_offset
 from client.reader import Reader
 from protocol.errors import DecodeError, ErrorCode
@@ -26,7 +26,7 @@ OVERHEAD_BYTES: Final = 2 << 20
 """Headers and aborted records are in no look. A look still ends once it holds back so much of them."""
 
 
-class Room:
+class MemoryBudget:
     """Limits the fetched bytes that several consumers keep together between their looks. Any thread may use it."""
 
     def __init__(self, size: int) -> None:
@@ -41,7 +41,7 @@ class Room:
         return granted
 
 
-class _Place:
+class _PartitionState:
     def __init__(self, offset: int) -> None:
         self.offset = offset
         """The next one to deliver; EARLIEST or LATEST until a leader has answered."""
@@ -50,7 +50,7 @@ class _Place:
         """Whether the reader leaves the partition alone. The next look resumes it once `fetched` is used up."""
 
 
-class Look(Generic[T]):
+class PollResult(Generic[T]):
     """Records that the caller has seen, and not yet delivered."""
 
     def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
@@ -61,7 +61,7 @@ class Look(Generic[T]):
         self.is_full = False
         self.failure: ClientError | None = None
         """The reason why a partition cannot go on. The others can."""
-        self.ends: dict[TopicPartition, tuple[_Place, int]] = {}
+        self.ends: dict[TopicPartition, tuple[_PartitionState, int]] = {}
         self._convert = convert
         self._max_bytes = max_bytes
         self._fetched_bytes = 0
@@ -69,9 +69,9 @@ class Look(Generic[T]):
     def discard(self) -> None:
         self.items, self.size, self.ends, self.failure, self.is_full = [], 0, {}, None, False
 
-    def add(self, partition: TopicPartition, place: _Place, fetched: Fetched) -> None:
+    def add(self, partition: TopicPartition, state: _PartitionState, fetched: Fetched) -> None:
         """Raises ClientError or DecodeError."""
-        start = max(place.offset, fetched.start)
+        start = max(state.offset, fetched.start)
         for batch in batches_of(fetched):
             for record in batch.records() if batch.next_offset > start else ():
                 if record.offset < start:
@@ -82,108 +82,108 @@ class Look(Generic[T]):
                     return
                 self.items.append(self._convert(partition, record))
                 self.size = size
-                self.ends[partition] = (place, record.offset + 1)
-        self.ends[partition] = (place, next_offset(fetched))  # Markers and aborted records count as read.
+                self.ends[partition] = (state, record.offset + 1)
+        self.ends[partition] = (state, next_offset(fetched))  # Markers and aborted records count as read.
         self._fetched_bytes += len(fetched.data)
         self.is_full = self._fetched_bytes > self._max_bytes + OVERHEAD_BYTES
 
 
-class Backlog:
-    def __init__(self, reader: Reader, reset: int | None, room: Room) -> None:
+class FetchBuffer:
+    def __init__(self, reader: Reader, reset: int | None, budget: MemoryBudget) -> None:
         """A partition whose position has left the log goes on at `reset`: EARLIEST or LATEST. With None it fails."""
         self._reader = reader
         self._reset = reset
-        self._room = room
+        self._budget = budget
         self._held_bytes = 0
-        self._places: dict[TopicPartition, _Place] = {}
+        self._states: dict[TopicPartition, _PartitionState] = {}
         """The partitions that were served last come last."""
 
     def positions(self) -> dict[TopicPartition, int]:
-        return {partition: place.offset for partition, place in self._places.items()}
+        return {partition: state.offset for partition, state in self._states.items()}
 
     def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
         """Adds partitions, or moves their positions. Earlier looks no longer count for them."""
         for partition, offset in offsets.items():
             self._reader.drop(partition)
-            self._places[partition] = _Place(offset)
+            self._states[partition] = _PartitionState(offset)
 
     def drop(self, partition: TopicPartition) -> None:
         self._reader.drop(partition)
-        del self._places[partition]
-        if not self._places:
+        del self._states[partition]
+        if not self._states:
             self.settle()
 
-    def begin(self, look: Look[T]) -> None:
+    def begin(self, result: PollResult[T]) -> None:
         """Fills a look with the records that are here."""
-        for partition, place in self._places.items():
-            if place.is_paused and not place.fetched:
-                place.is_paused = False
-                self._reader.add({partition: place.offset})
-            for fetched in place.fetched:
-                if not self._show(look, place, fetched):
+        for partition, state in self._states.items():
+            if state.is_paused and not state.fetched:
+                state.is_paused = False
+                self._reader.add({partition: state.offset})
+            for fetched in state.fetched:
+                if not self._collect(result, state, fetched):
                     break
 
-    def fetch(self, look: Look[T], timeout_s: float) -> bool:
+    def fetch(self, result: PollResult[T], timeout_s: float) -> bool:
         """Adds the next answers of brokers to a look. Returns whether there were any. Raises ClientError."""
         answers = self._reader.read(timeout_s)
         for fetched in answers:
-            place = self._places[fetched.partition]
+            state = self._states[fetched.partition]
             if fetched.error_code:
-                self._refused(look, place, fetched)
+                self._handle_error(result, state, fetched)
                 continue
-            if place.offset < 0:
-                place.offset = fetched.start
+            if state.offset < 0:
+                state.offset = fetched.start
             if fetched.data:
-                place.fetched.append(fetched)
-                self._show(look, place, fetched)
+                state.fetched.append(fetched)
+                self._collect(result, state, fetched)
         return bool(answers)
 
-    def advance(self, look: Look[T]) -> None:
+    def advance(self, result: PollResult[T]) -> None:
         """Moves the positions behind the records of a look."""
-        for partition, (place, offset) in look.ends.items():
-            if self._places.get(partition) is place:
-                place.offset = offset
-                place.fetched = [each for each in place.fetched if not _ends_by(each, offset)]
-                self._places[partition] = self._places.pop(partition)
+        for partition, (state, offset) in result.ends.items():
+            if self._states.get(partition) is state:
+                state.offset = offset
+                state.fetched = [each for each in state.fetched if not _ends_by(each, offset)]
+                self._states[partition] = self._states.pop(partition)
         self.settle()
 
     def settle(self) -> None:
         """Forgets the fetched records if there is no room to keep them. The next look fetches them again."""
-        size = sum(len(each.data) for place in self._places.values() for each in place.fetched)
-        self._held_bytes = self._room.exchange(self._held_bytes, size)
-        for partition, place in self._places.items():
-            if place.fetched and not self._held_bytes:
-                place.fetched = []
-                self._pause(partition, place)
+        size = sum(len(each.data) for state in self._states.values() for each in state.fetched)
+        self._held_bytes = self._budget.exchange(self._held_bytes, size)
+        for partition, state in self._states.items():
+            if state.fetched and not self._held_bytes:
+                state.fetched = []
+                self._pause(partition, state)
 
-    def _show(self, look: Look[T], place: _Place, fetched: Fetched) -> bool:
+    def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
         """Returns whether later records of the partition may follow in this look."""
         try:
-            if not look.is_full:
-                look.add(fetched.partition, place, fetched)
+            if not result.is_full:
+                result.add(fetched.partition, state, fetched)
         except (ClientError, DecodeError) as error:
-            look.failure = error if isinstance(error, ClientError) else ClientError(f"{fetched.partition}: {error}")
-            self._pause(fetched.partition, place)
+            result.failure = error if isinstance(error, ClientError) else ClientError(f"{fetched.partition}: {error}")
+            self._pause(fetched.partition, state)
             return False
-        return not look.is_full
+        return not result.is_full
 
-    def _refused(self, look: Look[T], place: _Place, fetched: Fetched) -> None:
+    def _handle_error(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
         partition, code = fetched.partition, fetched.error_code
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return  # The topic may come.
-        if code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None and not place.fetched:
+        if code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None and not state.fetched:
             self.seek({partition: self._reset})
-            self._places[partition].is_paused = False
+            self._states[partition].is_paused = False
             self._reader.add({partition: self._reset})
             return
-        self._pause(partition, place)
-        if not place.fetched:
+        self._pause(partition, state)
+        if not state.fetched:
             is_outside = code == ErrorCode.OFFSET_OUT_OF_RANGE
             text = f"Offset {fetched.start} is not in the log of {partition}: seek to another" if is_outside else None
-            look.failure = Refused(code, text, "read", topic=partition.topic)
+            result.failure = RefusedError(code, text, "read", topic=partition.topic)
 
-    def _pause(self, partition: TopicPartition, place: _Place) -> None:
-        place.is_paused = True
+    def _pause(self, partition: TopicPartition, state: _PartitionState) -> None:
+        state.is_paused = True
         self._reader.drop(partition)
 
 

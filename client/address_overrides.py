@@ -12,18 +12,18 @@ from typing import Final
 
 from client.addresses import Address
 
-_DETOURS: Final[ContextVar[Mapping[Address, Address] | None]] = ContextVar("detours", default=None)
+_OVERRIDES: Final[ContextVar[Mapping[Address, Address] | None]] = ContextVar("overrides", default=None)
 
 
 @contextmanager
-def taking(detours: Mapping[Address, Address]) -> Iterator[None]:
+def overriding_addresses(overrides: Mapping[Address, Address]) -> Iterator[None]:
     """Has clients of this thread connect to the value in place of each key, within the block."""
-    token = _DETOURS.set(detours)
+    token = _OVERRIDES.set(overrides)
     try:
         yield
     finally:
-        _DETOURS.reset(token)
+        _OVERRIDES.reset(token)
 
 
-def way_to(address: Address) -> Address:
-    return (_DETOURS.get() or {}).get(address, address)
+def resolve_override(address: Address) -> Address:
+    return (_OVERRIDES.get() or {}).get(address, address)

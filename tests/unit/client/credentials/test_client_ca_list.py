@@ -9,7 +9,7 @@ import ssl
 import pytest
 from cryptography import x509
 
-from client.credentials import authorities
+from client.credentials import client_ca_list
 from client.credentials.contexts import server_context
 from client.credentials.outgoing import read_file
 from client.credentials.stores import read_stores
@@ -62,5 +62,5 @@ def test_who_has_signed_the_only_client_is_named() -> None:
 
 
 def test_more_than_clients_take_is_not_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(authorities, "NAMES_BYTES_MAX", 10)
+    monkeypatch.setattr(client_ca_list, "NAMES_BYTES_MAX", 10)
     assert names(OTHER.certificate)[0] not in told(OTHER.certificate)
