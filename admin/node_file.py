@@ -33,7 +33,7 @@ _OF_SECURITY: Final = ("ssl.", "sasl.")
 _WITHOUT_NAME: Final = ("GSSAPI", "OAUTHBEARER")
 
 
-class Seat(NamedTuple):
+class VoterKey(NamedTuple):
     """What has a vote in the quorum: a controller with one of its directories."""
 
     id: int
@@ -47,8 +47,8 @@ class Controller(NamedTuple):
     """Where it listens for other nodes, by the names of its listeners."""
 
     @property
-    def seat(self) -> Seat:
-        return Seat(self.id, self.directory_id)
+    def seat(self) -> VoterKey:
+        return VoterKey(self.id, self.directory_id)
 
 
 class NodeFile:

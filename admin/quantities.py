@@ -31,7 +31,7 @@ def count_text(count: object) -> str:
     return f"{count:,}"
 
 
-def counted(count: int, thing: str) -> str:
+def pluralize(count: int, thing: str) -> str:
     """Returns how many things there are: 1 record, 12,345 records."""
     return f"{count:,} {thing}{'' if count == 1 else 's'}"
 
@@ -74,7 +74,7 @@ def parse_duration(text: str) -> float:
     return float(found[1]) * _SECONDS[found[2].lower()]
 
 
-def parse_moment(text: str) -> int:
+def parse_timestamp(text: str) -> int:
     """Returns a time in milliseconds since 1970: from a date, a date with a time, how long ago it was, or the number
     itself behind an @. Without a zone it is the local one."""
     from datetime import datetime

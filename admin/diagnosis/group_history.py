@@ -73,7 +73,7 @@ def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
     members: dict[str, dict[str, Member]] = {}
     changes: dict[str, tuple[list[Member], list[Member]]] = {}
     for record in records:
-        decoded = _decoded(record)
+        decoded = _decode_record(record)
         if decoded is None:
             continue
         key, value = decoded
@@ -119,7 +119,7 @@ def _members(value: GroupMetadataValue) -> dict[str, Member]:
     }
 
 
-def _decoded(record: Record) -> tuple[Message, Message | None] | None:
+def _decode_record(record: Record) -> tuple[Message, Message | None] | None:
     """Returns the key and the value of a record about a group's members; None for others."""
     key = record.key
     if key is None or int.from_bytes(key[:2], "big") not in _TYPES:

@@ -64,7 +64,7 @@ def node_page(address: Address) -> NodePage | None:
     return NodePage(address, round(ahead_ms), 1000, found[b"process_open_fds"], found.get(b"process_max_fds"), {})
 
 
-class Pages:
+class NodePages:
     """The pages of a cluster's nodes, each read when somebody asks for it."""
 
     def __init__(self, client: Client, told: Sequence[Address]) -> None:
@@ -92,14 +92,14 @@ def own_page(broker: int, host: str, configs: Mapping[str, str]) -> NodePage | N
     advertises."""
     port, bound = int(configs.get("metrics.port") or 0), configs.get("metrics.host", "")
     is_local = bound.startswith(LOCAL)
-    if port <= 0 or (is_local and not is_here(host)):
+    if port <= 0 or (is_local and not is_local_host(host)):
         return None
     page = node_page(Address(bound if is_local else host, port))
     # Another node may have the port.
     return page if page is not None and page.facts.get("node") == broker else None
 
 
-def is_here(host: str) -> bool:
+def is_local_host(host: str) -> bool:
     """Whether a host is this machine."""
     try:
         family, _, _, _, found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)[0]

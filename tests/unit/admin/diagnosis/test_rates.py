@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from admin.diagnosis.rates import Look, is_lag_whole, rates
+from admin.diagnosis.rates import OffsetSample, is_lag_whole, rates
 from admin.diagnosis.snapshot import Partition, Topic
 from protocol.ids import TopicPartition
 
@@ -13,8 +13,8 @@ TOPICS = [
 ]
 
 
-def look(at_s: float, ends: dict[TopicPartition, int], positions: dict[str, dict[TopicPartition, int]]) -> Look:
-    return Look(at_s, ends, positions, {"g": "Stable"}, {})
+def look(at_s: float, ends: dict[TopicPartition, int], positions: dict[str, dict[TopicPartition, int]]) -> OffsetSample:
+    return OffsetSample(at_s, ends, positions, {"g": "Stable"}, {})
 
 
 def test_rates_are_what_came_between_two_looks() -> None:

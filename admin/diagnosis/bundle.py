@@ -1,4 +1,4 @@
-"""What a support bundle holds: one function for each file in it, all of which pass through `Hiding` on their way.
+"""What a support bundle holds: one function for each file in it, all of which pass through `Redactor` on their way.
 
 No records of users are read. What grows with the cluster has a bound, and the page of contents says where one was met.
 """
@@ -18,13 +18,13 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
+from admin.diagnosis.collector import SnapshotCollector, reachable
 from admin.diagnosis.findings import findings
-from admin.diagnosis.gathering import Gathering, reachable
-from admin.diagnosis.group_looks import states_of
-from admin.diagnosis.hiding import Hiding
 from admin.diagnosis.node_pages import NodePage, get
+from admin.diagnosis.redaction import Redactor
 from admin.diagnosis.snapshot import Broker, Outcome
-from admin.quantities import counted
+from admin.diagnosis.unstable_groups import states_of
+from admin.quantities import pluralize
 from barnabas import __version__
 from client.addresses import Address
 from client.any_group import find_group, positions_of
@@ -49,10 +49,10 @@ _GZIP: Final = b"\x1f\x8b"
 class Bundle:
     """Files that go into an archive, without secrets."""
 
-    def __init__(self, archive: BinaryIO, hiding: Hiding, now_s: float) -> None:
+    def __init__(self, archive: BinaryIO, redactor: Redactor, now_s: float) -> None:
         self._tar = tarfile.open(fileobj=archive, mode="w:gz")  # noqa: SIM115
         self._now_s = now_s
-        self.hiding = hiding
+        self.redactor = redactor
         self.contents: list[tuple[str, int, str]] = []
         """The name, the size and the meaning of each file."""
         self.missing: list[str] = []
@@ -62,7 +62,7 @@ class Bundle:
         self._add(name, document.encode("utf-8", "backslashreplace"), what)
 
     def add_text(self, name: str, text: str, what: str) -> None:
-        self._add(name, self.hiding.text(text).encode("utf-8", "backslashreplace"), what)
+        self._add(name, self.redactor.text(text).encode("utf-8", "backslashreplace"), what)
 
     def add_part(self, name: str, make: Callable[[], object], what: str) -> None:
         """Adds what a function returns, or says why that could not be had."""
@@ -81,16 +81,16 @@ class Bundle:
             lines += ["", "Missing:", *(f"  {each}" for each in self.missing)]
         lines += [
             "",
-            f"Passwords, keys and other secrets are hidden, in {counted(self.hiding.count, 'place')}.",
+            f"Passwords, keys and other secrets are hidden, in {pluralize(self.redactor.count, 'place')}.",
             "No records are in it. Names of topics, groups, clients and hosts are: check whether you may pass them on.",
             "",
         ]
-        self._add("README.txt", self.hiding.text("\n".join(lines)).encode("utf-8", "backslashreplace"), "this page")
+        self._add("README.txt", self.redactor.text("\n".join(lines)).encode("utf-8", "backslashreplace"), "this page")
         self._tar.close()
 
     def _without_secrets(self, value: object) -> object:
         if isinstance(value, str):
-            return self.hiding.text(value)
+            return self.redactor.text(value)
         if isinstance(value, dict):
             return {str(key): self._without_secrets(each) for key, each in value.items()}
         if isinstance(value, list | tuple):
@@ -105,13 +105,13 @@ class Bundle:
 
 
 def fill(
-    bundle: Bundle, gathering: Gathering, settings: Settings, logs: Sequence[Path], properties: Sequence[Path]
+    bundle: Bundle, collector: SnapshotCollector, settings: Settings, logs: Sequence[Path], properties: Sequence[Path]
 ) -> None:
-    """Puts everything into the bundle. `gathering` has run."""
+    """Puts everything into the bundle. `collector` has run."""
     # First those that tell secrets, so that they are known where others repeat them.
     for path in properties:
         _add_properties(bundle, path)
-    snapshot = gathering.snapshot
+    snapshot = collector.snapshot
     found = findings(snapshot)
     bundle.add_text(
         "findings.txt",
@@ -123,8 +123,8 @@ def fill(
     answering = [Address(each.host, each.port) for each in snapshot.bootstrap if each.outcome is Outcome.ANSWERS]
     if answering and snapshot.brokers:
         with Client(answering, settings) as client:
-            _add_cluster(bundle, client, gathering)
-    for page in gathering.node_pages:
+            _add_cluster(bundle, client, collector)
+    for page in collector.node_pages:
         _add_page(bundle, page)
     for path in logs:
         _add_log(bundle, path)
@@ -139,8 +139,8 @@ def _client() -> dict[str, str]:
     }
 
 
-def _add_cluster(bundle: Bundle, client: Client, gathering: Gathering) -> None:
-    snapshot = gathering.snapshot
+def _add_cluster(bundle: Bundle, client: Client, collector: SnapshotCollector) -> None:
+    snapshot = collector.snapshot
     brokers = [each.id for each in reachable(snapshot)]
     for broker in reachable(snapshot):
         _add_broker(bundle, client, broker)
@@ -179,7 +179,7 @@ def _versions(client: Client, address: Address) -> dict[str, Any]:
 def _settings(bundle: Bundle, client: Client, broker: int) -> dict[str, Any]:
     resource = Resource(BROKER, str(broker))
     entries = describe_configs(client, [resource])[resource]
-    return dict(bundle.hiding.settings((each.name, None if each.is_sensitive else each.value) for each in entries))
+    return dict(bundle.redactor.settings((each.name, None if each.is_sensitive else each.value) for each in entries))
 
 
 def _log_dirs(client: Client, broker: int) -> list[dict[str, Any]]:
@@ -205,7 +205,7 @@ def _topics(bundle: Bundle, client: Client, names: Sequence[str]) -> dict[str, A
         portion = names[start : start + TOPICS_AT_ONCE]
         for resource, entries in describe_configs(client, [Resource(TOPIC, name) for name in portion]).items():
             found[resource.name] = {
-                each.name: None if each.is_sensitive or each.value is None else bundle.hiding.text(each.value)
+                each.name: None if each.is_sensitive or each.value is None else bundle.redactor.text(each.value)
                 for each in entries
                 if each.config_source != DEFAULT
             }
@@ -261,8 +261,8 @@ def _add_properties(bundle: Bundle, path: Path) -> None:
     except ConfigError as error:
         bundle.missing.append(str(error))
         return
-    bundle.hiding.learn(dict(entries))
-    shown = bundle.hiding.settings(entries)
+    bundle.redactor.learn(dict(entries))
+    shown = bundle.redactor.settings(entries)
     # Comments are left out: people keep old passwords in them.
     text = "".join(f"{key}={value or ''}\n" for key, value in shown.items())
     bundle.add_text(f"properties/{_file_name(bundle, path)}", text, f"the settings in {path}, without secrets")

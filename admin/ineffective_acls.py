@@ -19,7 +19,7 @@ from protocol.acls import WILDCARD, PatternType, ResourceType
 from protocol.java_address import java_address
 from protocol.topic_names import topic_name_problem
 
-KNOWS_NETWORKS: Final = 32
+CIDR_METADATA_VERSION: Final = 32
 """The level of metadata.version, 4.4-IV1, from which on the host of an ACL may be a network."""
 
 _USERS: Final = re.compile(r".*[,;]\s*User:.*|[^\s=,;]+([,;][^\s=,;]+)+", re.DOTALL | re.IGNORECASE)
@@ -30,11 +30,11 @@ _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
 def check_acls(client: Client, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
     """Raises ClientError if one of them could hold for nobody."""
-    for problem in idle_acls(client, wanted):
+    for problem in find_ineffective_acls(client, wanted):
         raise ClientError(f"Such an ACL would have no effect: {problem}")
 
 
-def idle_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
+def find_ineffective_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
     """Returns why some hold for nobody, with the form that holds."""
     entries = {entry for some in acls.values() for entry in some}
     problems = [
@@ -62,7 +62,7 @@ def _problem_with_host(client: Client, host: str) -> str | None:
         return None
     if "/" in host:
         version = describe_features(client).get("metadata.version")
-        if version is not None and version.level >= KNOWS_NETWORKS:
+        if version is not None and version.level >= CIDR_METADATA_VERSION:
             return None
         return f"{host} is a network, which ACLs know from metadata.version 4.4 on: make an ACL for each address"
     try:

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from admin.diagnosis.finding import some
-from admin.diagnosis.node_pages import Pages
-from admin.quantities import counted, duration_text
+from admin.diagnosis.node_pages import NodePages
+from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.client import Client
 from client.groups import Group
@@ -24,7 +24,7 @@ PARTITIONS_NAMED: Final = 5
 RUNS_NAMED: Final = 10
 
 
-class Run(msgspec.Struct, kw_only=True):
+class InFlightRange(msgspec.Struct, kw_only=True):
     """Neighbouring records that are in flight in the same way."""
 
     first: int
@@ -36,7 +36,7 @@ class Run(msgspec.Struct, kw_only=True):
     lock_left_ms: int | None = None
 
 
-class Share(msgspec.Struct, kw_only=True):
+class SharePartitionFacts(msgspec.Struct, kw_only=True):
     """The group's state in one partition."""
 
     partition: str
@@ -45,23 +45,25 @@ class Share(msgspec.Struct, kw_only=True):
     """The number of records that are not done; None while the group has no start offset."""
     members: int
     has_leader: bool
-    runs: list[Run] | None = None
+    runs: list[InFlightRange] | None = None
     """None where the leader does not show them."""
     more_runs: int = 0
     is_full: bool = False
     """Whether the leader hands out no new records until the oldest are done."""
 
 
-def look(client: Client, group: Group, pages: Pages) -> list[Share]:
+def collect_facts(client: Client, group: Group, pages: NodePages) -> list[SharePartitionFacts]:
     """Returns the partitions, the one with most records first."""
     reach = describe_full_lag(client, group)
     there = leaders(client, {each.partition.topic for each in reach})
-    told = {leader: _told(pages.of(leader), group.id) for leader in set(there.values()) if leader is not None}
+    told = {
+        leader: _queue_partitions(pages.of(leader), group.id) for leader in set(there.values()) if leader is not None
+    }
     names = {zlib.crc32(each.id.encode()): f"{each.name} ({each.id[:8]})" for each in group.members}
     shares = []
     for each in reach:
         leader = there.get(each.partition)
-        share = Share(
+        share = SharePartitionFacts(
             partition=str(each.partition),
             start_offset=None if each.position is None else each.position.offset,
             records=each.lag,
@@ -74,36 +76,36 @@ def look(client: Client, group: Group, pages: Pages) -> list[Share]:
     return sorted(shares, key=lambda each: (-(each.records or 0), each.partition))
 
 
-def _told(page: Mapping[str, Any], group: str) -> Mapping[str, Any] | None:
+def _queue_partitions(page: Mapping[str, Any], group: str) -> Mapping[str, Any] | None:
     """Returns the group's partitions on a page; None for a node that shows no queues."""
     return page["queues"].get(group, {}) if "queues" in page else None
 
 
-def _add_flight(share: Share, told: Mapping[str, Any] | None, names: Mapping[int, str]) -> None:
+def _add_flight(share: SharePartitionFacts, told: Mapping[str, Any] | None, names: Mapping[int, str]) -> None:
     share.runs = []
     if told is not None:
         share.start_offset, share.records = told["start_offset"], told["records"]
         share.more_runs, share.is_full = told["more_runs"], told["is_full"]
         for run in told["runs"]:
             member = names.get(run["member"], "a member that has left") if "member" in run else None
-            share.runs.append(msgspec.convert({**run, "member": member}, Run))
+            share.runs.append(msgspec.convert({**run, "member": member}, InFlightRange))
 
 
-def sentences(group: str, shares: list[Share]) -> Iterator[str]:
+def sentences(group: str, shares: list[SharePartitionFacts]) -> Iterator[str]:
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]
     if left:
         total = sum(each.records or 0 for each in left)
-        yield f"It has {counted(total, 'record')} left, in {counted(len(left), 'partition')}."
+        yield f"It has {pluralize(total, 'record')} left, in {pluralize(len(left), 'partition')}."
     elif not unknown:
         yield "It has no records left."
     for share in left[:PARTITIONS_NAMED]:
-        records = counted(share.records or 0, "record")
+        records = pluralize(share.records or 0, "record")
         yield f"{share.partition}: {records} from offset {share.start_offset} on{_why(share)}."
         runs = share.runs or []
         yield from (_run(share.partition, run) for run in runs[:RUNS_NAMED])
         if more := len(runs[RUNS_NAMED:]) + share.more_runs:
-            yield f"{share.partition} has {counted(more, 'more run')} of records in flight."
+            yield f"{share.partition} has {pluralize(more, 'more run')} of records in flight."
     if unknown:
         seek = command("group", "seek", "--to=start", f"--topic={unknown[0].rpartition('-')[0]}", names=[group])
         yield (
@@ -114,7 +116,7 @@ def sentences(group: str, shares: list[Share]) -> Iterator[str]:
         yield "The metrics of a Barnabas leader would show which records are handed out (--metrics)."
 
 
-def _why(share: Share) -> str:
+def _why(share: SharePartitionFacts) -> str:
     if not share.has_leader:
         return f"; it has no leader (`{command('explain', 'partition', names=[share.partition])}`)"
     if not share.members:
@@ -122,10 +124,10 @@ def _why(share: Share) -> str:
     if share.is_full:
         return "; no new ones are handed out until the first are done (share.partition.max.record.locks)"
     is_idle = share.runs is not None and not any(run.member for run in share.runs)
-    return f"; it has {counted(share.members, 'member')}{', and no record is handed out' if is_idle else ''}"
+    return f"; it has {pluralize(share.members, 'member')}{', and no record is handed out' if is_idle else ''}"
 
 
-def _run(partition: str, run: Run) -> str:
+def _run(partition: str, run: InFlightRange) -> str:
     is_one = run.first == run.last
     offsets = f"Offset {run.first}" if is_one else f"Offsets {run.first} to {run.last}"
     if run.member is None:

@@ -7,7 +7,7 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from admin.choices import did_you_mean
+from admin.name_matching import did_you_mean
 from admin.quantities import parse_size
 
 KINDS: Final = {"user": "user", "client": "client-id", "ip": "ip"}
@@ -16,7 +16,7 @@ OF_CLIENTS: Final = (*_BYTES, "request_percentage", "controller_mutation_rate")
 OF_ADDRESSES: Final = ("connection_creation_rate",)
 
 
-class WordsError(Exception):
+class QuotaSyntaxError(Exception):
     """The words make no sense; the text says why."""
 
 
@@ -25,17 +25,17 @@ def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
     key, equals, value = text.partition("=")
     legal = OF_ADDRESSES if "ip" in entity else OF_CLIENTS
     if not equals or key not in legal:
-        raise WordsError(f"{text}: it must be KEY=VALUE, with {' or '.join(legal)}{did_you_mean(key, legal)}")
+        raise QuotaSyntaxError(f"{text}: it must be KEY=VALUE, with {' or '.join(legal)}{did_you_mean(key, legal)}")
     try:
         number = parse_size(value) if key in _BYTES else float(value)
     except (ValueError, argparse.ArgumentTypeError) as error:
-        raise WordsError(f"{key}: {error}") from None
+        raise QuotaSyntaxError(f"{key}: {error}") from None
     if not 0 < number < math.inf:
-        raise WordsError(f"{text}: it must be greater than 0; `quota unset` removes a quota")
+        raise QuotaSyntaxError(f"{text}: it must be greater than 0; `quota unset` removes a quota")
     return key, number
 
 
-def whose(entity: Mapping[str, str | None]) -> str:
+def format_entity(entity: Mapping[str, str | None]) -> str:
     words = {kind: word for word, kind in KINDS.items()}
     return " ".join(
         f"default-{words[kind]}" if name is None else f"{words[kind]} {name}" for kind, name in entity.items()

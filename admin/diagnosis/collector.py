@@ -11,11 +11,10 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from admin.diagnosis.group_looks import look_at_groups
 from admin.diagnosis.local_processes import descriptors_by_port
-from admin.diagnosis.node_pages import NodePage, is_here, node_page, own_page
-from admin.diagnosis.open_transactions import look_at_transactions
-from admin.diagnosis.probing import probe_all
+from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
+from admin.diagnosis.open_transactions import collect_open_transactions
+from admin.diagnosis.probes import probe_all
 from admin.diagnosis.snapshot import (
     Broker,
     Clock,
@@ -31,6 +30,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
     Voter,
 )
+from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
@@ -45,7 +45,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
-PATIENCE_S: Final = 8.0
+RETRY_TIMEOUT_S: Final = 8.0
 """For how long a part is asked for again where the reason may pass."""
 CONFIGS: Final = frozenset(
     {
@@ -61,7 +61,7 @@ MIN_ISR: Final = "min.insync.replicas"
 TOPICS_LOOKED_UP_MAX: Final = 500
 
 
-class Gathering:
+class SnapshotCollector:
     def __init__(
         self,
         bootstrap: Sequence[Address],
@@ -73,8 +73,8 @@ class Gathering:
         done."""
         self._bootstrap = bootstrap
         self._settings = settings._replace(
-            request_timeout_s=min(settings.request_timeout_s, PATIENCE_S),
-            api_timeout_s=min(settings.api_timeout_s, PATIENCE_S),
+            request_timeout_s=min(settings.request_timeout_s, RETRY_TIMEOUT_S),
+            api_timeout_s=min(settings.api_timeout_s, RETRY_TIMEOUT_S),
         )
         self._pages = pages
         self._progress = progress
@@ -102,10 +102,10 @@ class Gathering:
                 ("logs", self._ask_logs),
                 ("quorum", self._ask_quorum),
                 ("settings of topics", self._ask_min_isr),
-                ("partitions without a leader", self._ask_heirs),
+                ("partitions without a leader", self._ask_eligible_leaders),
                 ("clocks", self._ask_clocks),
-                ("transactions", lambda client: look_at_transactions(client, snapshot)),
-                ("groups", lambda client: look_at_groups(client, snapshot)),
+                ("transactions", lambda client: collect_open_transactions(client, snapshot)),
+                ("groups", lambda client: collect_unstable_groups(client, snapshot)),
             )
             for done, (name, ask) in enumerate(parts):
                 self._progress(done + 1)
@@ -226,7 +226,7 @@ class Gathering:
                 if each.name == MIN_ISR and each.value is not None:
                     wanted[resource.name].min_isr = int(each.value)
 
-    def _ask_heirs(self, client: Client) -> None:
+    def _ask_eligible_leaders(self, client: Client) -> None:
         orphans = {
             (topic.name, each.number): each
             for topic in self.snapshot.topics
@@ -276,7 +276,7 @@ class Gathering:
                 found = page.facts.get("rebalances", {}).get(group.id)
                 group.why = group.why if found is None else found["reason"]
         known = {each.of for each in self.snapshot.descriptors}
-        here = {each.port: each for each in reachable(self.snapshot) if is_here(each.host)}
+        here = {each.port: each for each in reachable(self.snapshot) if is_local_host(each.host)}
         for port, descriptors in descriptors_by_port(here).items():
             descriptors.of = f"broker {here[port].id}"
             if descriptors.of not in known:

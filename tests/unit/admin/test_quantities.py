@@ -9,11 +9,11 @@ import pytest
 
 from admin.quantities import (
     count_text,
-    counted,
     duration_text,
     parse_duration,
-    parse_moment,
     parse_size,
+    parse_timestamp,
+    pluralize,
     size_text,
 )
 
@@ -48,9 +48,9 @@ def test_quantities_are_written_for_people(write: Callable[[object], str], value
         (parse_duration, "90s", 90),
         (parse_duration, "1.5h", 5400),
         (parse_duration, "250ms", 0.25),
-        (parse_moment, "@1700000000123", 1_700_000_000_123),
-        (parse_moment, "2026-01-31T09:30Z", round(datetime(2026, 1, 31, 9, 30, tzinfo=UTC).timestamp() * 1000)),
-        (parse_moment, "2026-01-31", round(datetime(2026, 1, 31).timestamp() * 1000)),  # noqa: DTZ001
+        (parse_timestamp, "@1700000000123", 1_700_000_000_123),
+        (parse_timestamp, "2026-01-31T09:30Z", round(datetime(2026, 1, 31, 9, 30, tzinfo=UTC).timestamp() * 1000)),
+        (parse_timestamp, "2026-01-31", round(datetime(2026, 1, 31).timestamp() * 1000)),  # noqa: DTZ001
     ],
 )
 def test_quantities_are_read_as_people_write_them(read: Callable[[str], float], text: str, value: float) -> None:
@@ -58,11 +58,11 @@ def test_quantities_are_read_as_people_write_them(read: Callable[[str], float], 
 
 
 def test_one_thing_is_no_plural() -> None:
-    assert [counted(count, "record") for count in (0, 1, 2000)] == ["0 records", "1 record", "2,000 records"]
+    assert [pluralize(count, "record") for count in (0, 1, 2000)] == ["0 records", "1 record", "2,000 records"]
 
 
 def test_a_duration_alone_is_so_long_ago() -> None:
-    assert parse_moment("2h") == pytest.approx(time.time() * 1000 - 7_200_000, abs=60_000)
+    assert parse_timestamp("2h") == pytest.approx(time.time() * 1000 - 7_200_000, abs=60_000)
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_a_duration_alone_is_so_long_ago() -> None:
     [
         *((parse_size, text) for text in ("", "MB", "ten", "-5", "1e400", "9999999999TB", "1٣")),
         *((parse_duration, text) for text in ("", "5", "h", "-1h", "5 years")),
-        *((parse_moment, text) for text in ("", "yesterday", "2026-13-01", "@", "@x", "1700000000123")),
+        *((parse_timestamp, text) for text in ("", "yesterday", "2026-13-01", "@", "@x", "1700000000123")),
     ],
 )
 def test_what_cannot_be_read_is_told_with_what_can(read: Callable[[str], float], text: str) -> None:

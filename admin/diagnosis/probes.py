@@ -43,13 +43,13 @@ def probe(address: Address, settings: Settings) -> Probe:
     try:
         found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
-        result.outcome, result.said = Outcome.UNKNOWN_NAME, _said(error)
+        result.outcome, result.said = Outcome.UNKNOWN_NAME, _error_text(error)
         return result
     result.ips = list(dict.fromkeys(str(each[4][0]) for each in found))
     try:
         socket.create_connection(address, timeout=STEP_S).close()
     except OSError as error:
-        result.outcome, result.said = _no_connection(error), _said(error)
+        result.outcome, result.said = _no_connection(error), _error_text(error)
         return result
     attempt = _attempt(address, settings.client_id, settings.security)
     result.outcome, result.said = _outcome(address, settings, attempt)
@@ -87,7 +87,7 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     error = attempt.error
     if error is None:
         return (Outcome.CONTROLLER if attempt.is_controller else Outcome.ANSWERS), ""
-    said = _said(error)
+    said = _error_text(error)
     protocol = settings.security.protocol
     speaks_tls = _speaks_tls(address)
     if speaks_tls and protocol not in OVER_TLS:
@@ -160,5 +160,5 @@ def _handshake(address: Address) -> ssl.SSLSocket:
         raise
 
 
-def _said(error: Exception) -> str:
+def _error_text(error: Exception) -> str:
     return (error.strerror if isinstance(error, OSError) else None) or str(error) or type(error).__name__

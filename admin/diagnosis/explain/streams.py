@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from admin.diagnosis.finding import some
-from admin.quantities import counted
+from admin.quantities import pluralize
 from client.advice import command
 from client.groups import NOT_READY, Group, Topology
 
@@ -34,7 +34,7 @@ class StreamsFacts(msgspec.Struct, kw_only=True):
     warming_up: list[str]
 
 
-def look(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
+def collect_facts(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
     """`status` is the cause that a coordinator of ours gives its members."""
     workers = [(each.name, each.worker) for each in group.members if each.worker is not None]
     holders = {task: name for name, worker in workers for task in worker.tasks.active}
@@ -77,6 +77,6 @@ def sentences(facts: StreamsFacts) -> Iterator[str]:
         step = "its next heartbeat" if each.holder is None else f"{each.holder} to give it up"
         yield f"Task {each.task} goes to {each.target}, which waits for {step}."
     if more := len(facts.waiting[TASKS_NAMED:]):
-        yield f"The group has {counted(more, 'more task')} waiting."
+        yield f"The group has {pluralize(more, 'more task')} waiting."
     if facts.warming_up:
         yield f"These tasks restore their state before they move: {some(facts.warming_up)}."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from admin.diagnosis.gathering import Gathering
+from admin.diagnosis.collector import SnapshotCollector
 from client.addresses import Address
 from client.settings import Settings
 from protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse
@@ -38,5 +38,5 @@ def test_who_may_lead_is_asked_where_nobody_is_in_sync(elr: list[int], last_know
 
     broker = ScriptedBroker({METADATA: 9, DESCRIBE_TOPIC_PARTITIONS: 0}, answer)
     with broker.running():
-        snapshot = Gathering([Address("127.0.0.1", broker.port)], Settings()).run()
+        snapshot = SnapshotCollector([Address("127.0.0.1", broker.port)], Settings()).run()
     assert snapshot.topics[0].partitions[0].heirs == heirs

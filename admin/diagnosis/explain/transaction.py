@@ -38,7 +38,7 @@ class TransactionFacts(msgspec.Struct, kw_only=True):
     last_write_ms: int | None = None
 
 
-def look(client: Client, transactional_id: str, asked_ms: int) -> TransactionFacts:
+def collect_facts(client: Client, transactional_id: str, asked_ms: int) -> TransactionFacts:
     try:
         found = describe_transaction(client, transactional_id)
     except RefusedError as error:

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from admin.choices import Unknown, chosen
+from admin.name_matching import UnknownNameError, match_names
 
 TOPICS = ("orders", "orders-eu", "payments", "__consumer_offsets")
 
@@ -20,15 +20,15 @@ TOPICS = ("orders", "orders-eu", "payments", "__consumer_offsets")
     ],
 )
 def test_names_and_patterns_choose(wanted: list[str], found: list[str]) -> None:
-    assert chosen(wanted, TOPICS, "topic") == found
+    assert match_names(wanted, TOPICS, "topic") == found
 
 
 def test_kafkas_own_topics_can_be_meant_by_every_pattern() -> None:
-    assert chosen(["*s"], TOPICS, "topic", with_internal=True) == ["__consumer_offsets", "orders", "payments"]
+    assert match_names(["*s"], TOPICS, "topic", with_internal=True) == ["__consumer_offsets", "orders", "payments"]
 
 
 def test_a_name_with_the_signs_of_a_pattern_is_first_of_all_a_name() -> None:
-    assert chosen(["a*"], ["a*", "ab"], "group") == ["a*"]
+    assert match_names(["a*"], ["a*", "ab"], "group") == ["a*"]
 
 
 @pytest.mark.parametrize(
@@ -40,11 +40,13 @@ def test_a_name_with_the_signs_of_a_pattern_is_first_of_all_a_name() -> None:
     ],
 )
 def test_a_name_that_nothing_has_is_told_with_the_one_that_may_have_been_meant(wanted: str, said: str) -> None:
-    with pytest.raises(Unknown) as caught:
-        chosen([wanted], TOPICS, "topic")
+    with pytest.raises(UnknownNameError) as caught:
+        match_names([wanted], TOPICS, "topic")
     assert str(caught.value) == said
 
 
 def test_who_sees_nothing_is_told_that_rights_may_be_missing() -> None:
-    with pytest.raises(Unknown, match="There is no topic orders: there are none, or none that this user may see"):
-        chosen(["orders"], [], "topic")
+    with pytest.raises(
+        UnknownNameError, match="There is no topic orders: there are none, or none that this user may see"
+    ):
+        match_names(["orders"], [], "topic")

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import msgspec
 
-from admin.diagnosis.findings.clients import abortion, is_hanging
-from admin.diagnosis.node_pages import Pages
-from admin.diagnosis.open_transactions import confirm, explained, open_in
+from admin.diagnosis.findings.clients import abort_command, is_hanging
+from admin.diagnosis.node_pages import NodePages
+from admin.diagnosis.open_transactions import add_coordinator_state, confirm, find_open_transactions
 from admin.diagnosis.snapshot import OpenTransaction
-from admin.quantities import count_text, counted, duration_text
+from admin.quantities import count_text, duration_text, pluralize
 from client.advice import command
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
@@ -50,7 +50,7 @@ class PartitionFacts(msgspec.Struct, kw_only=True):
     """Whether the leader tells since when replicas are out."""
 
 
-def look(client: Client, partition: TopicPartition, asked_ms: int, pages: Pages) -> PartitionFacts:
+def collect_facts(client: Client, partition: TopicPartition, asked_ms: int, pages: NodePages) -> PartitionFacts:
     (topic,) = describe_topics(client, [partition.topic])
     found = next((each for each in topic.partitions if each.number == partition.partition), None)
     if found is None:
@@ -72,7 +72,7 @@ def look(client: Client, partition: TopicPartition, asked_ms: int, pages: Pages)
     _ask_ends(client, partition, facts)
     if found.leader is not None and facts.last_stable != facts.high_watermark:
         by_leader = {found.leader: [partition]}
-        facts.transactions = explained(client, open_in(client, by_leader))
+        facts.transactions = add_coordinator_state(client, find_open_transactions(client, by_leader))
         confirm(client, facts.transactions, by_leader)
         facts.transactions = [each for each in facts.transactions if each.is_confirmed]
     _add_history(facts, pages)
@@ -99,7 +99,7 @@ def _ask_ends(client: Client, partition: TopicPartition, facts: PartitionFacts) 
         setattr(facts, field, None if answer is None else answer.offset)
 
 
-def _add_history(facts: PartitionFacts, pages: Pages) -> None:
+def _add_history(facts: PartitionFacts, pages: NodePages) -> None:
     page = {} if facts.leader is None else pages.of(facts.leader)
     facts.has_history = bool(page)
     told = {
@@ -154,7 +154,7 @@ def _out_of_sync(replica: Replica, facts: PartitionFacts) -> str:
             "just begun."
         )
     elif leader_end is not None and replica.log_end < leader_end:
-        text += f"It is {counted(leader_end - replica.log_end, 'record')} behind."
+        text += f"It is {pluralize(leader_end - replica.log_end, 'record')} behind."
     else:
         text += "It has all records by now, and will be in sync in a moment."
     if replica.is_there and replica.last_fetch_ms is not None:
@@ -176,7 +176,7 @@ def _high_watermark(facts: PartitionFacts, in_sync: int) -> str:
     if high >= end:
         return f"The high watermark is at the end of the log, {count_text(end)}: every replica in sync has all records."
     needed = min(facts.min_isr or 1, len(facts.replicas))
-    text = f"The high watermark is {count_text(high)}, {counted(end - high, 'record')} before the end of the log"
+    text = f"The high watermark is {count_text(high)}, {pluralize(end - high, 'record')} before the end of the log"
     if in_sync < needed:
         return f"{text}. It does not move while fewer than {needed} replicas are in sync (min.insync.replicas)."
     slowest = min(ends, key=lambda broker: ends[broker] or 0)
@@ -191,7 +191,7 @@ def _last_stable(facts: PartitionFacts) -> Iterator[str]:
         return
     text = (
         f"Consumers with isolation.level=read_committed get nothing beyond offset {count_text(stable)}, the last "
-        f"stable offset, {counted(high - stable, 'record')} before the high watermark."
+        f"stable offset, {pluralize(high - stable, 'record')} before the high watermark."
     )
     if not facts.transactions:
         yield f"{text} The transaction that held it back has just ended."
@@ -208,7 +208,7 @@ def transaction_text(each: OpenTransaction, now_ms: int) -> str:
         who = f"{each.transactional_id} ({who})"
     text = f"A transaction of {who} holds it back, open from offset {count_text(each.start_offset)} on"
     if is_hanging(each):
-        return f"{text}. Its coordinator does not know it, so it will never end: {command(*abortion(each))}"
+        return f"{text}. Its coordinator does not know it, so it will never end: {command(*abort_command(each))}"
     if each.started_ms > 0:
         text += f" and {duration_text(max(0, now_ms - each.started_ms) // 1000)} old"
     if each.state == "Ongoing":

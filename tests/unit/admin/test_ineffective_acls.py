@@ -6,8 +6,8 @@ from typing import cast
 
 import pytest
 
-from admin import idle_acls
-from admin.idle_acls import KNOWS_NETWORKS, check_acls
+from admin import ineffective_acls
+from admin.ineffective_acls import CIDR_METADATA_VERSION, check_acls
 from client.acls import Entry, Pattern
 from client.client import Client
 from client.errors import ClientError
@@ -23,10 +23,12 @@ def check(
     host: str = "*",
     principal: str = "User:eve",
     pattern: Pattern = ORDERS,
-    level: int = KNOWS_NETWORKS - 1,
+    level: int = CIDR_METADATA_VERSION - 1,
 ) -> None:
     monkeypatch.setattr(
-        idle_acls, "describe_features", lambda client: {"metadata.version": Feature(level, 7, KNOWS_NETWORKS)}
+        ineffective_acls,
+        "describe_features",
+        lambda client: {"metadata.version": Feature(level, 7, CIDR_METADATA_VERSION)},
     )
     for permission in (Permission.DENY, Permission.ALLOW):
         check_acls(cast(Client, None), {pattern: [Entry(principal, host, Operation.READ, permission)]})
@@ -57,7 +59,7 @@ def test_other_hosts_are_refused_with_the_form_that_holds(
 
 
 def test_networks_hold_where_the_cluster_knows_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    check(monkeypatch, host="10.0.0.0/8", level=KNOWS_NETWORKS)
+    check(monkeypatch, host="10.0.0.0/8", level=CIDR_METADATA_VERSION)
 
 
 @pytest.mark.parametrize(

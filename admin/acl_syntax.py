@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from admin.choices import did_you_mean
+from admin.name_matching import did_you_mean
 from client.acls import Entry, Pattern
 from protocol.acls import CLUSTER_NAME, WILDCARD, Operation, PatternType, Permission, ResourceType
 from protocol.operations import OPERATIONS
@@ -36,11 +36,11 @@ ROLES: Final = {
 """Words for all that a program needs."""
 
 
-class WordsError(Exception):
+class AclSyntaxError(Exception):
     """The words make no sense; the text says why."""
 
 
-class Wanted(NamedTuple):
+class AclSpec(NamedTuple):
     """What the words say. What they leave out is empty, or None."""
 
     principal: str | None
@@ -48,7 +48,7 @@ class Wanted(NamedTuple):
     patterns: tuple[Pattern, ...]
 
 
-def parse(words: Sequence[str]) -> Wanted:
+def parse(words: Sequence[str]) -> AclSpec:
     """Reads [WHO] [OPERATION,...] [KIND NAME]... Raises WordsError."""
     left = list(words)
     principal = left.pop(0) if left and ":" in left[0] else None
@@ -57,12 +57,12 @@ def parse(words: Sequence[str]) -> Wanted:
         operations = tuple(word.strip().lower() for word in left.pop(0).split(","))
         for word in operations:
             if word not in OPERATION_WORDS and word not in ROLES:
-                raise WordsError(_what_else(word, is_first=principal is None))
+                raise AclSyntaxError(_suggest_word(word, is_first=principal is None))
     patterns = []
     while left:
         kind = left.pop(0)
         if kind not in KINDS:
-            raise WordsError(
+            raise AclSyntaxError(
                 f"{kind}: after the operations comes a resource: {', '.join(KINDS)}{did_you_mean(kind, KINDS)}"
             )
         if kind == "cluster":
@@ -70,11 +70,11 @@ def parse(words: Sequence[str]) -> Wanted:
         elif left:
             patterns.append(_pattern(KINDS[kind], left.pop(0)))
         else:
-            raise WordsError(f"{kind}: name a {kind}; * means all")
-    return Wanted(principal, operations, tuple(patterns))
+            raise AclSyntaxError(f"{kind}: name a {kind}; * means all")
+    return AclSpec(principal, operations, tuple(patterns))
 
 
-def _what_else(word: str, *, is_first: bool) -> str:
+def _suggest_word(word: str, *, is_first: bool) -> str:
     legal = (*ROLES, *OPERATION_WORDS)
     who = f"; or User:{word}, if you mean a user" if is_first else ""
     return f"{word} is no operation: there are {', '.join(legal)}{did_you_mean(word, legal)}{who}"
@@ -86,14 +86,14 @@ def _pattern(kind: ResourceType, name: str) -> Pattern:
     return Pattern(kind, name, PatternType.LITERAL)
 
 
-def entries(wanted: Wanted, permission: Permission, host: str) -> dict[Pattern, list[Entry]]:
+def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern, list[Entry]]:
     """Returns the ACLs that the words stand for. Raises WordsError where something is missing, or does not fit."""
     if wanted.principal is None:
-        raise WordsError("name a user, as in User:alice; User:* means everybody")
+        raise AclSyntaxError("name a user, as in User:alice; User:* means everybody")
     if not wanted.operations:
-        raise WordsError(f"name operations: {', '.join((*ROLES, *OPERATION_WORDS))}")
+        raise AclSyntaxError(f"name operations: {', '.join((*ROLES, *OPERATION_WORDS))}")
     if not wanted.patterns:
-        raise WordsError("name a resource, as in: topic orders")
+        raise AclSyntaxError("name a resource, as in: topic orders")
     return {
         pattern: [
             Entry(wanted.principal, host, operation, permission)
@@ -108,7 +108,7 @@ def entries(wanted: Wanted, permission: Permission, host: str) -> dict[Pattern, 
     }
 
 
-def _is_for_others(word: str, pattern: Pattern, wanted: Wanted) -> bool:
+def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
     """Tells whether a role has to do with other things that are named, and another role with this one: a group is for
     `consume` alone in `produce,consume topic orders group readers`."""
     return (
@@ -125,22 +125,22 @@ def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
     if word in ROLES:
         if pattern.type not in ROLES[word]:
             fitting = " or ".join(_KIND_WORDS[each] for each in ROLES[word])
-            raise WordsError(f"{word} is about a {fitting}, not a {kind}")
+            raise AclSyntaxError(f"{word} is about a {fitting}, not a {kind}")
         return ROLES[word][pattern.type]
     operation = OPERATION_WORDS[word]
     known = (*OPERATIONS[pattern.type], Operation.ALL)
     if operation not in known:
         legal = ", ".join(word for word, each in OPERATION_WORDS.items() if each in known)
-        raise WordsError(f"{word} is no operation on a {kind}: there are {legal}")
+        raise AclSyntaxError(f"{word} is no operation on a {kind}: there are {legal}")
     return [operation]
 
 
-def is_meant(wanted: Wanted, pattern: Pattern, entry: Entry, *, with_wider: bool) -> bool:
+def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider: bool) -> bool:
     """Tells whether the words fit an ACL; `with_wider` also where its pattern holds for more than they name."""
     if wanted.principal not in (None, entry.principal):
         return False
     if wanted.patterns and not any(
-        pattern == each or (with_wider and _holds_for(pattern, each)) for each in wanted.patterns
+        pattern == each or (with_wider and _covers(pattern, each)) for each in wanted.patterns
     ):
         return False
     return not wanted.operations or any(
@@ -151,7 +151,7 @@ def is_meant(wanted: Wanted, pattern: Pattern, entry: Entry, *, with_wider: bool
     )
 
 
-def _holds_for(pattern: Pattern, wanted: Pattern) -> bool:
+def _covers(pattern: Pattern, wanted: Pattern) -> bool:
     assert pattern.name is not None and wanted.name is not None
     if pattern.type != wanted.type:
         return False

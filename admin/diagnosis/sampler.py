@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from admin.diagnosis.gathering import ask_metadata, brokers_of, topics_of
-from admin.diagnosis.rates import Look
+from admin.diagnosis.collector import ask_metadata, brokers_of, topics_of
+from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
@@ -24,14 +24,14 @@ from protocol.messages.describe_share_group_offsets import DescribeShareGroupOff
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
-LOOKS_BETWEEN: Final = 5
+METADATA_EVERY_SAMPLES: Final = 5
 """The metadata is asked for with one look in so many."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
 """The same for brokers that have to be asked for one group at a time."""
 
 
-class Watch:
+class ClusterSampler:
     def __init__(self, client: Client, clock: Callable[[], float]) -> None:
         self._client = client
         self._clock = clock
@@ -45,9 +45,9 @@ class Watch:
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics, as the last metadata had them."""
 
-    def look(self) -> Look:
+    def look(self) -> OffsetSample:
         """Raises ClientError where the cluster does not answer at all."""
-        if self._looks % LOOKS_BETWEEN == 0:
+        if self._looks % METADATA_EVERY_SAMPLES == 0:
             self._refresh()
         self._looks += 1
         ends: dict[TopicPartition, int] = {}
@@ -62,7 +62,7 @@ class Watch:
         if silent:
             self._looks = 0
         states = {group: state for group, (_, state) in self._groups.items()}
-        return Look(at_s, ends, dict(self._positions), states, silent, self._types)
+        return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types)
 
     def _refresh(self) -> None:
         response = self._client.retry(lambda: ask_metadata(self._client))

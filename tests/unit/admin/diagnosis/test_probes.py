@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from admin.diagnosis import probing
-from admin.diagnosis.probing import probe
+from admin.diagnosis import probes
+from admin.diagnosis.probes import probe
 from admin.diagnosis.snapshot import Outcome
 from client.addresses import Address
 from client.settings import Settings, settings_of
@@ -29,7 +29,7 @@ HOST = "127.0.0.1"
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(probing, "STEP_S", 0.2)
+    monkeypatch.setattr(probes, "STEP_S", 0.2)
 
 
 @contextmanager

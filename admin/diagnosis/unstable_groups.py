@@ -7,7 +7,7 @@ import time
 from collections import defaultdict
 from typing import Final
 
-from admin.diagnosis.explaining.streams import why_not_ready
+from admin.diagnosis.explain.streams import why_not_ready
 from admin.diagnosis.group_history import Rebalance, rebalances
 from admin.diagnosis.snapshot import Group, Outcome, Snapshot
 from client.any_group import find_of_type
@@ -31,7 +31,7 @@ PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100
 
 
-def look_at_groups(client: Client, snapshot: Snapshot) -> None:
+def collect_unstable_groups(client: Client, snapshot: Snapshot) -> None:
     groups: dict[str, Group] = {}
     for group, recent in _recent_rebalances(client, snapshot).items():
         if not recent[-1].members:
@@ -41,9 +41,9 @@ def look_at_groups(client: Client, snapshot: Snapshot) -> None:
             id=group, generations=len(recent), minutes=round(max(minutes, 0.0), 1), why=_why(recent[-1])
         )
     brokers = [each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS]
-    listed = client.retry(lambda: _listed(client, brokers))
+    listed = client.retry(lambda: _list_groups(client, brokers))
     snapshot.has_share_groups = any(each.group_type == SHARE for each in listed)
-    for group, (states, seconds) in _restless(client, brokers, listed).items():
+    for group, (states, seconds) in _watch_unstable(client, brokers, listed).items():
         found = groups.setdefault(group, Group(id=group))
         found.states, found.seconds = states, seconds
         if states[-1] == NOT_READY and (described := find_of_type(client, group, STREAMS)) and described.topology:
@@ -53,10 +53,10 @@ def look_at_groups(client: Client, snapshot: Snapshot) -> None:
 
 def states_of(client: Client, brokers: list[int]) -> dict[str, str]:
     """Returns the states of all groups."""
-    return {each.group_id: each.group_state for each in _listed(client, brokers)}
+    return {each.group_id: each.group_state for each in _list_groups(client, brokers)}
 
 
-def _listed(client: Client, brokers: list[int]) -> list[ListGroupsResponse.ListedGroup]:
+def _list_groups(client: Client, brokers: list[int]) -> list[ListGroupsResponse.ListedGroup]:
     found = []
     for broker in brokers:
         response = client.ask(ListGroupsRequest(), ListGroupsResponse, broker)
@@ -65,7 +65,7 @@ def _listed(client: Client, brokers: list[int]) -> list[ListGroupsResponse.Liste
     return found
 
 
-def _restless(
+def _watch_unstable(
     client: Client, brokers: list[int], listed: list[ListGroupsResponse.ListedGroup]
 ) -> dict[str, tuple[list[str], float]]:
     """Watches the groups that are rebalancing or not ready at the first look, until all of them have come to rest or

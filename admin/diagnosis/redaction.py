@@ -65,7 +65,7 @@ def is_secret(key: str) -> bool:
     return known is None or known.is_sensitive
 
 
-class Hiding:
+class Redactor:
     def __init__(self) -> None:
         self._known: set[str] = set()
         self._patterns = [(re.compile(pattern), replacement) for pattern, replacement in _PATTERNS]

@@ -14,7 +14,7 @@ NONE: Final = ": there are none, or none that this user may see"
 _OF_PATTERNS: Final = frozenset("*?[")
 
 
-class Unknown(ClientError):
+class UnknownNameError(ClientError):
     """There is nothing of such a name."""
 
 
@@ -22,7 +22,7 @@ def is_pattern(name: str) -> bool:
     return not _OF_PATTERNS.isdisjoint(name)
 
 
-def chosen(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
+def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
     """Returns what is meant, in order: names as they are, and what fits patterns such as `order*`.
 
     Nothing wanted means all that is known. Kafka's own topics only fit patterns that begin like them, unless
@@ -36,21 +36,21 @@ def chosen(wanted: Sequence[str], known: Collection[str], kind: str, *, with_int
         if each in known:
             found.append(each)
         elif not is_pattern(each):
-            raise unknown(each, known, kind)
+            raise unknown_name_error(each, known, kind)
         else:
             hidden = () if with_internal or each.startswith("__") else INTERNAL
             fitting = [name for name in known if name not in hidden and fnmatchcase(name, each)]
             if not fitting:
-                raise Unknown(f"No {kind} fits {each}")
+                raise UnknownNameError(f"No {kind} fits {each}")
             found += fitting
     return sorted(set(found))
 
 
-def unknown(name: str, known: Iterable[str], kind: str) -> Unknown:
+def unknown_name_error(name: str, known: Iterable[str], kind: str) -> UnknownNameError:
     """Returns the error for a name that is not known, with the one that may have been meant."""
     names = list(known)
     why = did_you_mean(name, names) if names else NONE
-    return Unknown(f"There is no {kind} {name}{why}")
+    return UnknownNameError(f"There is no {kind} {name}{why}")
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:

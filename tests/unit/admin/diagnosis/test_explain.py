@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from admin.diagnosis.explaining import group, partition, transaction
-from admin.diagnosis.explaining.group import GroupFacts, Lag, Uncommitted
-from admin.diagnosis.explaining.partition import PartitionFacts, Replica
-from admin.diagnosis.explaining.transaction import TransactionFacts
+from admin.diagnosis.explain import group, partition, transaction
+from admin.diagnosis.explain.group import GroupFacts, Lag, Uncommitted
+from admin.diagnosis.explain.partition import PartitionFacts, Replica
+from admin.diagnosis.explain.transaction import TransactionFacts
 from admin.diagnosis.snapshot import OpenTransaction
 
 NOW_MS = 1_800_000_000_000

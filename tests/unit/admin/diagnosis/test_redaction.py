@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from admin.diagnosis.hiding import Hiding, is_secret
+from admin.diagnosis.redaction import Redactor, is_secret
 
 MARK = "m4rk3d"
 KEY = f"-----BEGIN PRIVATE KEY-----\nMII{MARK}+/\n{MARK}==\n-----END PRIVATE KEY-----"
@@ -37,12 +37,12 @@ KEY = f"-----BEGIN PRIVATE KEY-----\nMII{MARK}+/\n{MARK}==\n-----END PRIVATE KEY
     ],
 )
 def test_no_secret_gets_through(text: str) -> None:
-    hiding = Hiding()
-    shown = hiding.text(f"before.\n{text}\nafter.")
+    redactor = Redactor()
+    shown = redactor.text(f"before.\n{text}\nafter.")
     assert MARK not in shown
     assert shown.startswith("before.")
     assert shown.endswith(".")
-    assert hiding.count
+    assert redactor.count
 
 
 def test_other_lines_stay_as_they_are() -> None:
@@ -53,16 +53,16 @@ def test_other_lines_stay_as_they_are() -> None:
         "the key of a record is missing on a compacted topic",
         "",
     ]
-    hiding = Hiding()
-    assert hiding.text("\n".join(lines)).split("\n") == lines
-    assert not hiding.count
+    redactor = Redactor()
+    assert redactor.text("\n".join(lines)).split("\n") == lines
+    assert not redactor.count
 
 
 def test_a_secret_of_a_file_is_found_wherever_it_stands() -> None:
-    hiding = Hiding()
+    redactor = Redactor()
     jaas = f'org.example.Module required username="node" password="{MARK} one" user_ann="{MARK}-two";'
-    hiding.learn({"sasl.jaas.config": jaas, "ssl.key.password": f"{MARK}-three", "node.id": "1234"})
-    shown = hiding.text(f"ann said {MARK} one, then {MARK}-two; {MARK}-three did not open it; node 1234 stays")
+    redactor.learn({"sasl.jaas.config": jaas, "ssl.key.password": f"{MARK}-three", "node.id": "1234"})
+    shown = redactor.text(f"ann said {MARK} one, then {MARK}-two; {MARK}-three did not open it; node 1234 stays")
     assert MARK not in shown
     assert "node 1234 stays" in shown
 
@@ -73,5 +73,5 @@ def test_settings_that_are_not_known_to_be_harmless_are_hidden() -> None:
     assert is_secret("ssl.keystore.key")
     assert is_secret("listener.name.clients.plain.sasl.jaas.config")
     assert is_secret("some.plugin.thing")
-    shown = Hiding().settings([("node.id", "1"), ("some.plugin.thing", MARK), ("log.dirs", None)])
+    shown = Redactor().settings([("node.id", "1"), ("some.plugin.thing", MARK), ("log.dirs", None)])
     assert shown == {"node.id": "1", "some.plugin.thing": "[hidden]", "log.dirs": None}

@@ -9,12 +9,12 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from admin.diagnosis.explaining import dead_letters, queue, streams
+from admin.diagnosis.explain import dead_letters, queue, streams
 from admin.diagnosis.finding import some
 from admin.diagnosis.group_history import Rebalance
-from admin.diagnosis.group_looks import OFFSETS_TOPIC, RESTLESS, recent_rebalances
-from admin.diagnosis.node_pages import Pages
-from admin.quantities import counted, duration_text
+from admin.diagnosis.node_pages import NodePages
+from admin.diagnosis.unstable_groups import OFFSETS_TOPIC, RESTLESS, recent_rebalances
+from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
@@ -79,12 +79,12 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """Groups of consumers have neither this nor the next four."""
     protocol: str | UnsetType = UNSET
     """Of a classic group that reads no topics."""
-    shares: list[queue.Share] | UnsetType = UNSET
+    shares: list[queue.SharePartitionFacts] | UnsetType = UNSET
     dead_letter_topic: dead_letters.DeadLetters | UnsetType = UNSET
     tasks: streams.StreamsFacts | UnsetType = UNSET
 
 
-def look(client: Client, name: str, asked_ms: int, pages: Pages) -> GroupFacts:
+def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) -> GroupFacts:
     group = find_group(client, name)
     if group is None:
         raise ClientError(
@@ -111,12 +111,15 @@ def look(client: Client, name: str, asked_ms: int, pages: Pages) -> GroupFacts:
         facts.reason = told["reason"]
         facts.rebalanced_ms = max(facts.rebalanced_ms or 0, told["at_ms"])
     if group.topology is not None:
-        facts.type, facts.tasks = STREAMS, streams.look(group, group.topology, page.get("not_ready", {}).get(name))
+        facts.type, facts.tasks = (
+            STREAMS,
+            streams.collect_facts(group, group.topology, page.get("not_ready", {}).get(name)),
+        )
     if group.other_protocol is not None:
         facts.type, facts.protocol = CLASSIC, group.other_protocol
     elif group.type == SHARE:
-        facts.type, facts.shares = SHARE, queue.look(client, group, pages)
-        facts.dead_letter_topic = dead_letters.look(client, group) or UNSET
+        facts.type, facts.shares = SHARE, queue.collect_facts(client, group, pages)
+        facts.dead_letter_topic = dead_letters.collect_facts(client, group) or UNSET
     else:
         facts.uncommitted = _uncommitted(client, group)
         facts.lags = _lags(client, group)
@@ -191,7 +194,7 @@ def _lags(client: Client, group: Group) -> list[Lag]:
 
 
 def sentences(facts: GroupFacts) -> Iterator[str]:
-    members = counted(len(facts.members), "member") if facts.members else "no members"
+    members = pluralize(len(facts.members), "member") if facts.members else "no members"
     subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
     yield f"{subject} is {facts.state}, with {members}; broker {facts.coordinator} coordinates it."
     yield from _last_rebalance(facts)
@@ -249,14 +252,14 @@ def _why_behind(facts: GroupFacts) -> Iterator[str]:
         yield "It has read all records."
     if facts.lags:
         total = sum(each.records for each in facts.lags)
-        yield f"It is {counted(total, 'record')} behind, in {counted(len(facts.lags), 'partition')}."
+        yield f"It is {pluralize(total, 'record')} behind, in {pluralize(len(facts.lags), 'partition')}."
     for lag in facts.lags[:LAGGING_NAMED]:
-        yield f"{lag.partition}: {counted(lag.records, 'record')}; {_why(lag, facts)}."
+        yield f"{lag.partition}: {pluralize(lag.records, 'record')}; {_why(lag, facts)}."
     if facts.uncommitted:
         records = sum(each.records for each in facts.uncommitted)
         yield (
             f"{'Besides, it' if facts.lags else 'It'} has committed no offset in "
-            f"{counted(len(facts.uncommitted), 'partition')} with {counted(records, 'record')}: "
+            f"{pluralize(len(facts.uncommitted), 'partition')} with {pluralize(records, 'record')}: "
             f"{some([each.partition for each in facts.uncommitted])}. Its lag there is not known, because "
             "auto.offset.reset of its consumers decides where it begins."
         )

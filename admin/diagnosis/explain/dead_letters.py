@@ -25,7 +25,7 @@ class DeadLetters(msgspec.Struct, kw_only=True):
     """The reason why the topic could not be checked."""
 
 
-def look(client: Client, group: Group) -> DeadLetters | None:
+def collect_facts(client: Client, group: Group) -> DeadLetters | None:
     """Returns None if the group names no such topic, or if the user may not see its settings."""
     try:
         name = _values(client, Resource(GROUP, group.id), TOPIC_NAME).get(TOPIC_NAME)
@@ -34,12 +34,12 @@ def look(client: Client, group: Group) -> DeadLetters | None:
     if not name:
         return None
     try:
-        return _checked(client, name, group.coordinator.id)
+        return _check_topic(client, name, group.coordinator.id)
     except RefusedError as error:
         return DeadLetters(topic=name, refusal=str(error))
 
 
-def _checked(client: Client, name: str, broker: int) -> DeadLetters:
+def _check_topic(client: Client, name: str, broker: int) -> DeadLetters:
     level = describe_features(client)[SHARE_VERSION].level
     if level < DEAD_LETTERS_VERSION:
         return DeadLetters(topic=name, obstacle=f"{SHARE_VERSION} is {level}, and they need {DEAD_LETTERS_VERSION}")

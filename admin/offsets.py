@@ -1,0 +1,101 @@
+"""Offsets to read from, seek to or trim to.
+
+Users write an `OffsetSpec` as `start`, `end`, `1000`, `+10`, `-10`, `@2026-01-31T09:30` or `@2h`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import time
+from collections.abc import Collection
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from admin.quantities import LONG_MAX, parse_duration, parse_timestamp
+from client.any_group import find_group, positions_of
+from client.client import Client
+from client.errors import ClientError
+from client.groups import EMPTY
+from client.offsets import EARLIEST, LATEST, Offsets, offsets_at, offsets_since, within_log
+from protocol.ids import TopicPartition
+
+CANNOT_TRIM_COMPACTED = (
+    "only a topic with delete in its cleanup.policy can be trimmed; in a compacted one, tombstones delete keys"
+)
+HELP: Final = (
+    "start, end, an offset, +N (after the start), -N (before the end), or @TIME: @2026-01-31, @2026-01-31T09:30, "
+    "@2h (two hours ago), or @MILLISECONDS"
+)
+_OFFSET: Final = re.compile(r"([-+]?)(\d{1,19})", re.ASCII)
+
+
+class OffsetSpecKind(Enum):
+    OFFSET = auto()
+    AFTER_START = auto()
+    BEFORE_END = auto()
+    TIME = auto()
+
+
+class OffsetSpec(NamedTuple):
+    kind: OffsetSpecKind
+    value: int = 0
+
+
+START: Final = OffsetSpec(OffsetSpecKind.AFTER_START)
+END: Final = OffsetSpec(OffsetSpecKind.BEFORE_END)
+_NAMED: Final = {"start": START, "beginning": START, "earliest": START, "end": END, "latest": END}
+_SIGNED: Final = {"": OffsetSpecKind.OFFSET, "+": OffsetSpecKind.AFTER_START, "-": OffsetSpecKind.BEFORE_END}
+
+
+def parse_offset_spec(text: str) -> OffsetSpec:
+    """Reads a place. It is a type of argparse."""
+    if text.startswith("@"):
+        return OffsetSpec(OffsetSpecKind.TIME, _moment_ms(text))
+    named = _NAMED.get(text.lower())
+    if named is not None:
+        return named
+    found = _OFFSET.fullmatch(text)
+    if found is None or int(found[2]) > LONG_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is no place: write {HELP}")
+    return OffsetSpec(_SIGNED[found[1]], int(found[2]))
+
+
+def _moment_ms(text: str) -> int:
+    when = text[1:]
+    if when.startswith("+"):
+        return round((time.time() + parse_duration(when[1:])) * 1000)
+    # rpk has the time that has passed since with a minus.
+    return parse_timestamp(text if when.isdecimal() else when.removeprefix("-"))
+
+
+def resolve_offsets(client: Client, partitions: Collection[TopicPartition], where: OffsetSpec) -> Offsets:
+    """Returns the offset of a place in each partition, within its log."""
+    match where.kind:
+        case OffsetSpecKind.TIME:
+            return offsets_since(client, partitions, where.value)[0]
+        case OffsetSpecKind.OFFSET:
+            return within_log(client, dict.fromkeys(partitions, where.value))
+        case OffsetSpecKind.AFTER_START:
+            found, by = offsets_at(client, partitions, EARLIEST), where.value
+        case OffsetSpecKind.BEFORE_END:
+            found, by = offsets_at(client, partitions, LATEST), -where.value
+    return within_log(client, {partition: offset + by for partition, offset in found.items()}) if by else found
+
+
+def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
+    return {partition: position.offset for partition, position in positions_of(client, group, group_type).items()}
+
+
+def require_empty_group(client: Client, group: str) -> str | None:
+    """Returns the type of a group; None if there is none.
+
+    Raises ClientError for a group that has members: they would not hear of new offsets, and commit their own."""
+    found = find_group(client, group)
+    if found is None:
+        return None
+    if found.other_protocol is not None:
+        raise ClientError(f"Group {group} reads no topics: its protocol is {found.other_protocol}")
+    if found.state != EMPTY:
+        raise ClientError(f"Group {group} is {found.state} and has {len(found.members)} member(s): stop them first")
+    return found.type

@@ -1,0 +1,32 @@
+"""Records as the commands produce and print them."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+
+class ProducerRecord(NamedTuple):
+    """What is None is for others to say: the command line, the key, the clock."""
+
+    value: bytes | None
+    key: bytes | None = None
+    headers: list[tuple[str, bytes | None]] = []  # noqa: RUF012 - nobody changes it
+    topic: str | None = None
+    partition: int | None = None
+    timestamp: int | None = None
+
+
+CREATE_TIME: Final = 1
+LOG_APPEND_TIME: Final = 2
+
+
+class ConsumerRecord(NamedTuple):
+    partition: int
+    offset: int
+    timestamp_type: int
+    timestamp: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+    topic: str = ""
+    deliveries: int | None = None
