@@ -27,7 +27,7 @@ from bench.in_process import Turns, created_topic, started_node
 from broker.coordinator.groups.offset_records import offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata
 from broker.coordinator.runtime.batches import batches_of
-from broker.coordinator.runtime.shard import Transactional
+from broker.coordinator.runtime.shard import TransactionContext
 from broker.coordinator.transactions.records import record_of
 from broker.coordinator.transactions.transaction import Transaction, TransactionState
 from broker.node.node import Node
@@ -49,7 +49,7 @@ SETTINGS: Final = (
 USED_IN: Final = "orders"
 
 
-def batch(record: CoordinatorRecord, now_ms: int, transaction: Transactional | None = None) -> bytes:
+def batch(record: CoordinatorRecord, now_ms: int, transaction: TransactionContext | None = None) -> bytes:
     ((_, data),) = batches_of([record], now_ms, 0, None, transaction)
     return data
 
@@ -67,7 +67,7 @@ def commits_in_transactions(groups: int) -> Iterator[bytes]:
     for number in range(groups):
         offset = OffsetAndMetadata(number, commit_timestamp_ms=now_ms)
         record = offset_record(f"consumer-group-{number:05}", USED_IN, 0, offset)
-        yield batch(record, now_ms, Transactional(number, 0))
+        yield batch(record, now_ms, TransactionContext(number, 0))
         yield build_end_transaction_marker(marker, timestamp=now_ms, producer_id=number, producer_epoch=0)
 
 

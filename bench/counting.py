@@ -13,7 +13,7 @@ from typing import Final
 
 from broker.environment.counters import RequestStats, TopicStats
 from broker.environment.error_counts import error_counting
-from broker.environment.sending import FOLLOWED
+from broker.environment.response_timing import FOLLOWED
 from protocol.messages.produce import ProduceResponse
 
 ROUNDS: Final = 300

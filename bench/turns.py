@@ -29,7 +29,7 @@ from confluent_kafka import Producer
 from bench.cluster_scale import active_controller, leaders
 from bench.clusters import COMMAND_LINES, Cluster, Node
 from bench.watched_turns import FILE
-from broker.environment.grouping import slices
+from broker.environment.time_slicing import slices
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,

@@ -1,6 +1,6 @@
 """One partition's log and its files, in Apache Kafka's own format.
 
-    log.py        the owner's view of a log; log_reading.py is the part that only looks
+    log.py        the owner's view of a log; readable_log.py is the part that only looks
     segment.py    one segment with its indexes
     loading.py    finds a log's files at the start; recovery.py repairs them after an unclean stop
     directory.py  a log directory with its checkpoints, and all log directories of a node

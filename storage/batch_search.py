@@ -25,7 +25,7 @@ _SEARCH_BYTES: Final = 8192
 _SCAN_BYTES: Final = 1 << 20
 
 
-class BatchPlace(NamedTuple):
+class BatchLocation(NamedTuple):
     """Where a batch lies in the file, and which offsets it has."""
 
     position: int
@@ -34,7 +34,7 @@ class BatchPlace(NamedTuple):
     last_offset: int
 
 
-def find_batch(file: File, position: int, end: int, offset: int, wait: bool, name: str) -> BatchPlace | None:
+def find_batch(file: File, position: int, end: int, offset: int, wait: bool, name: str) -> BatchLocation | None:
     """Find the first batch that ends at or behind `offset`, from the one at `position` on; None if there is none.
 
     Without `wait`, BlockingIOError is raised instead of waiting for the disk. Raises ApiError(CORRUPT_MESSAGE) where
@@ -57,7 +57,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
                 raise _corrupt(name, position + start, f"length {length}, magic {magic}")
             last_offset = base_offset + delta if magic == CURRENT_MAGIC else base_offset
             if last_offset >= offset:
-                return BatchPlace(position + start, length + LOG_OVERHEAD_BYTES, base_offset, last_offset)
+                return BatchLocation(position + start, length + LOG_OVERHEAD_BYTES, base_offset, last_offset)
             start += length + LOG_OVERHEAD_BYTES
         position += start
     if position > end:

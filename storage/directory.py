@@ -51,8 +51,8 @@ from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
 from storage.log import Log
 from storage.log_config import LogConfig
-from storage.log_reading import floor_of
 from storage.open_segments import OpenSegments
+from storage.readable_log import floor_of
 
 __all__ = [
     "CheckpointJob",

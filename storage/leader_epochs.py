@@ -3,7 +3,7 @@
 Followers truncate by it, consumers notice a lost tail by it (KIP-101, KIP-279, KIP-320). An epoch ends where the next
 one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
 
-State and rules only; flushing.py writes `leader-epoch-checkpoint` from `entries` if they are `dirty`: with each flush,
+State and rules only; flush.py writes `leader-epoch-checkpoint` from `entries` if they are `dirty`: with each flush,
 before the recovery point moves, so that the entries of all that lies below the recovery point are on disk. Those above
 are found again by recovery, from the batches. Kafka's counterpart: LeaderEpochFileCache, which syncs the file at every
 new epoch instead, on the thread that appends.

@@ -23,7 +23,7 @@ ENTRY_BYTES: Final = 8
 RELATIVE_OFFSET_MAX: Final = 2**31 - 1
 
 
-class CorruptIndex(Exception):
+class CorruptIndexError(Exception):
     """The bytes cannot be an index of this segment; it has to be rebuilt from the log."""
 
 
@@ -40,9 +40,9 @@ class OffsetIndex:
         """Read an index. Raises CorruptIndex unless the entries can belong to a log of `log_bytes`; a crash may leave
         zeros, for example."""
         if len(data) % ENTRY_BYTES:
-            raise CorruptIndex(f"{len(data)} bytes are no whole number of entries")
+            raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
         if data and not any(data):
-            raise CorruptIndex("it holds nothing but zeros")
+            raise CorruptIndexError("it holds nothing but zeros")
         values = array("i", data)
         if sys.byteorder == "little":
             values.byteswap()
@@ -57,10 +57,10 @@ class OffsetIndex:
         if not offsets:
             return
         if offsets[0] < 0 or positions[0] < 0 or positions[-1] >= log_bytes:
-            raise CorruptIndex(f"entry {offsets[-1]} -> {positions[-1]} in a log of {log_bytes} bytes")
+            raise CorruptIndexError(f"entry {offsets[-1]} -> {positions[-1]} in a log of {log_bytes} bytes")
         for values in (offsets, positions):
             if any(map(int.__ge__, values, values[1:])):
-                raise CorruptIndex("the entries do not ascend")
+                raise CorruptIndexError("the entries do not ascend")
 
     def encode(self) -> bytes:
         values = array("i", bytes(ENTRY_BYTES * len(self.positions)))

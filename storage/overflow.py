@@ -5,7 +5,7 @@ makes such segments: an append rolls first. So only those that others follow are
 whose successor is far away.
 
 The pieces are written as .cleaned files and become .swap files from the last to the first, so that a crash anywhere
-leaves either the old segment or all of the pieces; see loading.py.
+leaves either the old segment or all of the pieces; see log_loader.py.
 Kafka's counterpart: LocalLog.splitOverflowedSegment.
 """
 

@@ -14,7 +14,7 @@ from array import array
 from bisect import bisect_left, bisect_right
 from typing import Final
 
-from storage.offset_index import CorruptIndex
+from storage.offset_index import CorruptIndexError
 
 ENTRY_BYTES: Final = 12
 NO_TIMESTAMP: Final = -1
@@ -36,7 +36,7 @@ class TimeIndex:
     def decode(cls, base_offset: int, data: bytes) -> TimeIndex:
         """Read an index. Raises CorruptIndex if these cannot be the entries of any segment."""
         if len(data) % ENTRY_BYTES:
-            raise CorruptIndex(f"{len(data)} bytes are no whole number of entries")
+            raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
         words = array("i", data)
         if sys.byteorder == "little":
             words.byteswap()
@@ -54,9 +54,9 @@ class TimeIndex:
         if not timestamps:
             return
         if timestamps[0] < 0 or offsets[0] < 0 or any(map(int.__ge__, timestamps, timestamps[1:])):
-            raise CorruptIndex("the timestamps do not ascend")
+            raise CorruptIndexError("the timestamps do not ascend")
         if any(map(int.__gt__, offsets, offsets[1:])):
-            raise CorruptIndex("the offsets do not ascend")
+            raise CorruptIndexError("the offsets do not ascend")
 
     def encode(self) -> bytes:
         halves = array("i", self.timestamps.tobytes())

@@ -18,7 +18,7 @@ from operator import attrgetter
 from struct import Struct
 from typing import Final, NamedTuple
 
-from storage.offset_index import CorruptIndex
+from storage.offset_index import CorruptIndexError
 
 ENTRY: Final = Struct(">hqqqq")
 ENTRY_BYTES: Final = ENTRY.size
@@ -45,13 +45,13 @@ class AbortedTransaction(NamedTuple):
 def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
     """Read the entries of the index of the segment at `base_offset`. Raises CorruptIndex if they cannot be that."""
     if len(data) % ENTRY_BYTES:
-        raise CorruptIndex(f"{len(data)} bytes are no whole number of entries")
+        raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
     entries = []
     last_offset = base_offset - 1
     for version, *fields in ENTRY.iter_unpack(data):
         entry = AbortedTransaction(*fields)
         if version != VERSION or entry.last_offset <= last_offset or entry.first_offset > entry.last_offset:
-            raise CorruptIndex(f"version {version} {entry} after offset {last_offset}")
+            raise CorruptIndexError(f"version {version} {entry} after offset {last_offset}")
         last_offset = entry.last_offset
         entries.append(entry)
     return entries

@@ -16,8 +16,8 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from broker.cluster.channel import ForwardingChannel
+from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
-from broker.environment.news import News
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage, TopicsImage
 from broker.metadata.publishers import LoaderManifest
@@ -61,7 +61,7 @@ class AutoTopics:
         """Until when a topic is not asked for again, and why it could not be created."""
         self._topics: TopicsImage | None = None
         """The topics that this broker serves by now."""
-        self._news = News()
+        self._news = ChangeNotifier()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def create(self, names: Iterable[str], origin: Origin | None = None) -> None:

@@ -68,7 +68,7 @@ class LocalController(Protocol):
     def add_leadership_listener(self, listener: Callable[[], None]) -> None: ...
 
 
-class _Asked(NamedTuple):
+class _PendingRequest(NamedTuple):
     """A request on its way to the active controller."""
 
     request: Message
@@ -120,12 +120,14 @@ class ClusterControllerChannel:
         self, request: Message, version: int | None = None, *, timeout_s: float | None = None
     ) -> asyncio.Future[Message]:
         newest = request.SPEC.versions.highest if version is None else version
-        return self._start(_Asked(request, newest, self._origin), self._timeout_s if timeout_s is None else timeout_s)
+        return self._start(
+            _PendingRequest(request, newest, self._origin), self._timeout_s if timeout_s is None else timeout_s
+        )
 
     def forward(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        return self._start(_Asked(request, version, origin), self._timeout_s)
+        return self._start(_PendingRequest(request, version, origin), self._timeout_s)
 
-    def _start(self, asked: _Asked, timeout_s: float) -> asyncio.Future[Message]:
+    def _start(self, asked: _PendingRequest, timeout_s: float) -> asyncio.Future[Message]:
         loop = asyncio.get_running_loop()
         first = None
         if self._local is not None and self._local.is_active:
@@ -141,7 +143,9 @@ class ClusterControllerChannel:
         task.add_done_callback(self._waiting.discard)
         return task
 
-    async def _in_time(self, first: asyncio.Future[Message] | None, asked: _Asked, timeout_s: float) -> Message:
+    async def _in_time(
+        self, first: asyncio.Future[Message] | None, asked: _PendingRequest, timeout_s: float
+    ) -> Message:
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._finish(first, asked)
@@ -150,7 +154,7 @@ class ClusterControllerChannel:
             what = "The active controller did not answer" if is_known else "No controller was active"
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, f"{what} in time.") from None
 
-    async def _finish(self, first: asyncio.Future[Message] | None, asked: _Asked) -> Message:
+    async def _finish(self, first: asyncio.Future[Message] | None, asked: _PendingRequest) -> Message:
         attempt, pause_s = first, RETRY_S
         while True:
             try:

@@ -13,7 +13,7 @@ from typing import Final
 
 from broker.cluster.envelope import is_of_follower, read_response, wrap
 from broker.environment.environment import Clock, Random
-from broker.environment.grouping import result_of
+from broker.environment.time_slicing import result_of
 from broker.network.peer import VOTE, Peer, PeerSettings, TooManyWaiting
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
@@ -30,7 +30,7 @@ WAITING_MAX: Final = 1000
 BACKOFF_S: Final = 0.05
 
 
-class Purpose(Enum):
+class ConnectionPurpose(Enum):
     LIFECYCLE = "heartbeat"
     REPLICAS = "replicas"
     FORWARDING = "forwarding"
@@ -54,12 +54,14 @@ class ControllerPeers:
         self._clock = clock
         self._random = random
         self._on_attempt = on_attempt
-        self._peers: dict[Purpose, Peer] = {}
+        self._peers: dict[ConnectionPurpose, Peer] = {}
 
     async def ask(self, request: Message, version: int) -> Message:
         """Returns the response. Raises ApiError if it has an error, and OSError if there is none."""
         is_lifecycle = isinstance(request, BrokerHeartbeatRequest | BrokerRegistrationRequest)
-        response = await self._send(request, Purpose.LIFECYCLE if is_lifecycle else Purpose.REPLICAS, version)
+        response = await self._send(
+            request, ConnectionPurpose.LIFECYCLE if is_lifecycle else ConnectionPurpose.REPLICAS, version
+        )
         if is_of_follower(response):
             raise ApiError(ErrorCode.NOT_CONTROLLER)
         code = getattr(response, "error_code", 0)
@@ -69,7 +71,7 @@ class ControllerPeers:
 
     async def forward(self, request: Message, version: int, origin: Origin) -> Message:
         """Returns the response, whatever it says."""
-        response = await self._send(wrap(request, version, origin), Purpose.FORWARDING)
+        response = await self._send(wrap(request, version, origin), ConnectionPurpose.FORWARDING)
         assert isinstance(response, EnvelopeResponse)
         return await result_of(read_response(response, request, version), self._clock)
 
@@ -78,7 +80,7 @@ class ControllerPeers:
             peer.close()
         self._peers.clear()
 
-    async def _send(self, request: Message, purpose: Purpose, version: int | None = None) -> Message:
+    async def _send(self, request: Message, purpose: ConnectionPurpose, version: int | None = None) -> Message:
         try:
             return await self._peer(purpose).send(request, version=version)
         except UnsupportedVersionError as error:
@@ -86,7 +88,7 @@ class ControllerPeers:
         except TooManyWaiting as error:
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from None
 
-    def _peer(self, purpose: Purpose) -> Peer:
+    def _peer(self, purpose: ConnectionPurpose) -> Peer:
         peer = self._peers.get(purpose)
         if peer is None:
             settings = PeerSettings(
@@ -94,7 +96,7 @@ class ControllerPeers:
                 request_timeout_s=self._timeout_s,
                 backoff_s=BACKOFF_S,
                 backoff_max_s=BACKOFF_S,
-                in_flight_max=1 if purpose is Purpose.LIFECYCLE else IN_FLIGHT_MAX,
+                in_flight_max=1 if purpose is ConnectionPurpose.LIFECYCLE else IN_FLIGHT_MAX,
                 waiting_max=WAITING_MAX,
                 expected=VOTE,
                 security=self._security,

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import Final
 
 from broker.cluster.channel import ControllerChannel
-from broker.environment.retry import Retry
+from broker.environment.retry import RetryBackoff
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
@@ -38,7 +38,7 @@ class DirectoryAssignments:
         self._broker_epoch = broker_epoch
         self._controller = controller
         self._pending: dict[tuple[Uuid, int], Uuid] = {}
-        self._retry = Retry(
+        self._retry = RetryBackoff(
             log, "telling the controller the directories of replicas", first_s=RETRY_S, longest_s=RETRY_S
         )
         self._task: asyncio.Task[None] | None = None

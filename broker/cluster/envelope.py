@@ -27,7 +27,7 @@ from protocol.schema import Buffer, Message, decode, decode_in_steps, decode_pre
 PRINCIPAL_VERSION: Final = 0
 
 
-class Forwarded(NamedTuple):
+class ForwardedRequest(NamedTuple):
     """What was in an envelope."""
 
     request: Message
@@ -53,7 +53,7 @@ def wrap(request: Message, version: int, origin: Origin) -> EnvelopeRequest:
     )
 
 
-def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, None, Forwarded]:
+def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, None, ForwardedRequest]:
     """Opens an envelope that came in at the listener, in steps. Raises DecodeError, or ApiError if the request inside
     is of no version that is served."""
     data = envelope.request_data
@@ -75,10 +75,10 @@ def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, Non
         key,
         principal.token_authenticated,
     )
-    return Forwarded(request, version, origin)
+    return ForwardedRequest(request, version, origin)
 
 
-def response_data(response: Message, forwarded: Forwarded) -> Generator[None, None, bytes]:
+def response_data(response: Message, forwarded: ForwardedRequest) -> Generator[None, None, bytes]:
     key = forwarded.request.SPEC.key
     assert key is not None
     header = ResponseHeader(correlation_id=forwarded.origin.correlation_id)

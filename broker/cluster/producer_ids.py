@@ -15,7 +15,7 @@ from typing import Final
 
 from broker.cluster.channel import ControllerChannel
 from broker.environment.environment import Clock
-from broker.environment.retry import Retry
+from broker.environment.retry import RetryBackoff
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 
@@ -43,7 +43,7 @@ class ProducerIds:
         self._last_known = -1
         """The highest id that this process was ever allotted. A later block must lie above it."""
         self._request: asyncio.Task[None] | None = None
-        self._retry = Retry(
+        self._retry = RetryBackoff(
             log, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
         )
         self._retry_at_s = 0.0

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from broker.cluster.channel import ControllerChannel
 from broker.environment.environment import Clock
-from broker.environment.retry import Retry
+from broker.environment.retry import RetryBackoff
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.part_deltas import ClusterDelta
@@ -58,7 +58,7 @@ class BrokerState(Enum):
     SHUTTING_DOWN = 7
 
 
-class RegistrationFailed(Exception):
+class RegistrationError(Exception):
     """The broker could not register within `initial.broker.registration.timeout.ms`."""
 
 
@@ -224,7 +224,7 @@ class BrokerLifecycle:
                 self.is_unsupported = error.code == ErrorCode.UNSUPPORTED_VERSION
                 is_hopeless = error.code == ErrorCode.INCONSISTENT_CLUSTER_ID
                 if self._epoch == NO_EPOCH and (is_hopeless or self._clock.monotonic() >= give_up_s):
-                    self._fail(RegistrationFailed(f"Broker {self._identity.broker_id} could not register: {error}"))
+                    self._fail(RegistrationError(f"Broker {self._identity.broker_id} could not register: {error}"))
                     return
                 if error.code == ErrorCode.STALE_BROKER_EPOCH:
                     self._on_registration_lost()
@@ -255,7 +255,7 @@ class BrokerLifecycle:
             logger.warning("No controller can move the leaders of this broker; the broker stops nevertheless.")
             self._may_stop.set_result(None)
 
-    def _fail(self, error: RegistrationFailed) -> None:
+    def _fail(self, error: RegistrationError) -> None:
         for future in (self._caught_up, self._unfenced):
             if not future.done():
                 future.set_exception(error)
@@ -361,7 +361,7 @@ class ControllerRegistrar:
     def __init__(self, identity: ControllerIdentity, channel: ControllerChannel, retry_s: float) -> None:
         self._identity = identity
         self._channel = channel
-        self._retry = Retry(
+        self._retry = RetryBackoff(
             logger, f"registering controller {identity.controller_id}", first_s=retry_s, longest_s=RETRY_MAX_S
         )
         self._is_registered = False

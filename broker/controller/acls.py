@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, Outcome, View, check_record_count
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, ControllerResult, ControllerView, check_record_count
 from broker.environment.environment import Random
 from broker.metadata.image import Acl
 from broker.metadata.image_records import VersionedRecord
@@ -33,7 +33,9 @@ WIDE_MAX: Final = 20
 """So many filters of a request may look at all ACLs."""
 
 
-def create_acls(view: View, request: CreateAclsRequest, random: Random) -> Steps[Outcome[CreateAclsResponse]]:
+def create_acls(
+    view: ControllerView, request: CreateAclsRequest, random: Random
+) -> Steps[ControllerResult[CreateAclsResponse]]:
     known = view.image.acls.acls
     response = CreateAclsResponse()
     wanted: dict[Acl, None] = {}
@@ -54,10 +56,10 @@ def create_acls(view: View, request: CreateAclsRequest, random: Random) -> Steps
             records.append((AccessControlEntryRecord(id=_new_id(known, random), **acl._asdict()), 0))
             yield
     check_record_count(records)
-    return Outcome(records, response, is_atomic=True)
+    return ControllerResult(records, response, is_atomic=True)
 
 
-def delete_acls(view: View, request: DeleteAclsRequest) -> Steps[Outcome[DeleteAclsResponse]]:
+def delete_acls(view: ControllerView, request: DeleteAclsRequest) -> Steps[ControllerResult[DeleteAclsResponse]]:
     response = DeleteAclsResponse()
     removed: dict[Uuid, None] = {}
     acls = FilteredAcls(view.image.acls.acls, len(request.filters))
@@ -81,7 +83,7 @@ def delete_acls(view: View, request: DeleteAclsRequest) -> Steps[Outcome[DeleteA
         problem = f"The filters fit {len(removed)} ACLs; {MAX_RECORDS_PER_USER_OPERATION} may be removed at once."
         raise ApiError(ErrorCode.INVALID_REQUEST, problem)
     records: list[VersionedRecord] = [(RemoveAccessControlEntryRecord(id=acl_id), 0) for acl_id in removed]
-    return Outcome(records, response, is_atomic=True)
+    return ControllerResult(records, response, is_atomic=True)
 
 
 def _new_id(known: Mapping[Uuid, Acl], random: Random) -> Uuid:

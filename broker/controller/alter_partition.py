@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import logging
 
+from broker.controller.event_queue import Steps
 from broker.controller.leadership import PartitionRef, leader_and_isr_records
-from broker.controller.partition_change import Election, PartitionChange
-from broker.controller.view import Outcome, View, check_broker_epoch
-from broker.controller.work import Steps
+from broker.controller.partition_change import ElectionType, PartitionChange
+from broker.controller.view import ControllerResult, ControllerView, check_broker_epoch
 from broker.metadata.image import TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import (
@@ -33,7 +33,9 @@ logger = logging.getLogger(__name__)
 UNKNOWN_BROKER_EPOCH = -1
 
 
-def alter_partition(view: View, request: AlterPartitionRequest) -> Steps[Outcome[AlterPartitionResponse]]:
+def alter_partition(
+    view: ControllerView, request: AlterPartitionRequest
+) -> Steps[ControllerResult[AlterPartitionResponse]]:
     check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
     records: list[VersionedRecord] = []
     response = AlterPartitionResponse()
@@ -47,7 +49,7 @@ def alter_partition(view: View, request: AlterPartitionRequest) -> Steps[Outcome
             else:
                 result.partitions.append(_alter(view, request.broker_id, topic, partition_data, records))
             yield
-    return Outcome(records, response)
+    return ControllerResult(records, response)
 
 
 def _error(partition_index: int, code: ErrorCode) -> AlterPartitionResponse.PartitionData:
@@ -55,7 +57,7 @@ def _error(partition_index: int, code: ErrorCode) -> AlterPartitionResponse.Part
 
 
 def _alter(
-    view: View,
+    view: ControllerView,
     broker_id: int,
     topic: TopicImage,
     data: AlterPartitionRequest.PartitionData,
@@ -75,7 +77,7 @@ def _alter(
 
     change = PartitionChange(view, topic, data.partition_index, partition)
     if view.allows_unclean_election(topic.name):
-        change.election = Election.UNCLEAN
+        change.election = ElectionType.UNCLEAN
     change.isr = tuple(member for member, _ in new_isr)
     change.recovery_state = data.leader_recovery_state
     record = change.build()
@@ -106,7 +108,7 @@ def _proposed_isr(data: AlterPartitionRequest.PartitionData) -> list[tuple[int, 
 
 
 def _refusal(
-    view: View,
+    view: ControllerView,
     broker_id: int,
     partition: PartitionRegistration,
     data: AlterPartitionRequest.PartitionData,
@@ -134,7 +136,7 @@ def _refusal(
     return None if ineligible is None else (ErrorCode.INELIGIBLE_REPLICA, ineligible)
 
 
-def _ineligible_member(view: View, new_isr: list[tuple[int, int]]) -> str | None:
+def _ineligible_member(view: ControllerView, new_isr: list[tuple[int, int]]) -> str | None:
     for member, epoch in new_isr:
         broker = view.image.cluster.brokers.get(member)
         if broker is None:
@@ -147,8 +149,8 @@ def _ineligible_member(view: View, new_isr: list[tuple[int, int]]) -> str | None
 
 
 def assign_replicas_to_directories(
-    view: View, request: AssignReplicasToDirsRequest
-) -> Steps[Outcome[AssignReplicasToDirsResponse]]:
+    view: ControllerView, request: AssignReplicasToDirsRequest
+) -> Steps[ControllerResult[AssignReplicasToDirsResponse]]:
     if not view.image.features.metadata_version.is_directory_assignment_supported:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not know directories.")
     check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
@@ -175,11 +177,11 @@ def assign_replicas_to_directories(
                 )
                 yield
     records += yield from leader_and_isr_records(view, lost, broker_to_remove=request.broker_id)
-    return Outcome(records, response)
+    return ControllerResult(records, response)
 
 
 def _assigned_replica(
-    view: View, broker_id: int, topic_id: Uuid, partition_index: int
+    view: ControllerView, broker_id: int, topic_id: Uuid, partition_index: int
 ) -> tuple[PartitionRef | None, ErrorCode]:
     topic = view.image.topics.by_id.get(topic_id)
     if topic is None:
@@ -192,7 +194,9 @@ def _assigned_replica(
     return PartitionRef(topic, partition_index, partition), ErrorCode.NONE
 
 
-def _assign(view: View, broker_id: int, ref: PartitionRef, directory: Uuid, records: list[VersionedRecord]) -> None:
+def _assign(
+    view: ControllerView, broker_id: int, ref: PartitionRef, directory: Uuid, records: list[VersionedRecord]
+) -> None:
     change = PartitionChange(view, *ref)
     change.set_directory(broker_id, directory)
     record = change.build()

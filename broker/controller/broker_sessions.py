@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from broker.controller import brokers, leadership
+from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
 from broker.controller.metadata_quorum import MetadataQuorum
-from broker.controller.view import ActiveController, Outcome, check_broker_epoch
-from broker.controller.work import Steps
+from broker.controller.view import ActiveController, ControllerResult, check_broker_epoch
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
@@ -78,7 +78,7 @@ class BrokerSessions:
 
     # ---- requests
 
-    def register(self, request: BrokerRegistrationRequest, version: int) -> Steps[Outcome[Message]]:
+    def register(self, request: BrokerRegistrationRequest, version: int) -> Steps[ControllerResult[Message]]:
         existing = self._controller.view.image.cluster.brokers.get(request.broker_id)
         has_valid_session = (
             existing is not None
@@ -99,7 +99,7 @@ class BrokerSessions:
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)
 
-    def heartbeat(self, request: BrokerHeartbeatRequest) -> Steps[Outcome[Message]]:
+    def heartbeat(self, request: BrokerHeartbeatRequest) -> Steps[ControllerResult[Message]]:
         view, heartbeats = self._controller.view, self._heartbeats
         check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
         broker = view.image.cluster.brokers[request.broker_id]
@@ -125,7 +125,7 @@ class BrokerSessions:
             heartbeats.end_controlled_shutdown(broker.id, broker.epoch)
         if current is not following:
             logger.info("Broker %d goes from %s to %s.", broker.id, current.name, following.name)
-        return Outcome(records, brokers.heartbeat_response(request, following, registration_offset))
+        return ControllerResult(records, brokers.heartbeat_response(request, following, registration_offset))
 
     # ---- the end of sessions
 
@@ -170,7 +170,7 @@ class BrokerSessions:
             records, reason = (yield from brokers.fencing_records(view, broker)), f"broker {broker.id} is fenced"
         else:
             reason = f"partitions go on without broker {broker.id}"
-        yield from self._controller.append(Outcome(records, None), reason)
+        yield from self._controller.append(ControllerResult(records, None), reason)
         self._controller.do(self._leave(incarnation))
 
     # ---- what BrokerWatch asks and tells

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.leadership import (
     concerned_partitions,
@@ -24,8 +25,7 @@ from broker.controller.leadership import (
     lies_in,
     records_without,
 )
-from broker.controller.view import Outcome, View
-from broker.controller.work import Steps
+from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
@@ -62,8 +62,8 @@ class RegistrationContext(NamedTuple):
 
 
 def register_broker(
-    view: View, request: BrokerRegistrationRequest, context: RegistrationContext
-) -> Steps[Outcome[BrokerRegistrationResponse]]:
+    view: ControllerView, request: BrokerRegistrationRequest, context: RegistrationContext
+) -> Steps[ControllerResult[BrokerRegistrationResponse]]:
     image = view.image
     existing = image.cluster.brokers.get(request.broker_id)
     _check_registration(view, request, existing, context.has_valid_session)
@@ -107,11 +107,11 @@ def register_broker(
         record.fenced = existing.fenced
         record.in_controlled_shutdown = existing.in_controlled_shutdown
     records.append((record, image.features.metadata_version.register_broker_record_version))
-    return Outcome(records, BrokerRegistrationResponse(broker_epoch=record.broker_epoch))
+    return ControllerResult(records, BrokerRegistrationResponse(broker_epoch=record.broker_epoch))
 
 
 def _check_registration(
-    view: View,
+    view: ControllerView,
     request: BrokerRegistrationRequest,
     existing: BrokerRegistration | None,
     has_valid_session: bool,
@@ -180,7 +180,7 @@ def _check_features(image: MetadataImage, request: BrokerRegistrationRequest, kr
             )
 
 
-def _previous_incarnation_records(view: View, broker_id: int, is_clean: bool) -> Steps[list[VersionedRecord]]:
+def _previous_incarnation_records(view: ControllerView, broker_id: int, is_clean: bool) -> Steps[list[VersionedRecord]]:
     """Returns records that take the previous incarnation out of the ISRs. With ELR, one that did not stop cleanly may
     have lost what it acknowledged, and is no longer eligible either."""
     image = view.image
@@ -223,7 +223,7 @@ def next_control_state(
 
 
 def heartbeat_records(
-    view: View,
+    view: ControllerView,
     request: BrokerHeartbeatRequest,
     current: BrokerControlState,
     following: BrokerControlState,
@@ -263,7 +263,7 @@ def heartbeat_response(
     )
 
 
-def leaving_records(view: View, broker: BrokerRegistration, most: int) -> Steps[list[VersionedRecord]]:
+def leaving_records(view: ControllerView, broker: BrokerRegistration, most: int) -> Steps[list[VersionedRecord]]:
     """Returns records that take the broker out of in-sync replicas, in `most` partitions at most. Those that have no
     other in sync are left."""
 
@@ -274,20 +274,20 @@ def leaving_records(view: View, broker: BrokerRegistration, most: int) -> Steps[
     return (yield from leader_and_isr_records(view, shared, broker_to_remove=broker.id))
 
 
-def fencing_records(view: View, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
+def fencing_records(view: ControllerView, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
     records = yield from records_without(view, broker.id)
     change = BrokerRegistrationChangeRecord(broker_id=broker.id, broker_epoch=broker.epoch, fenced=FENCE)
     return [*records, (change, 0)]
 
 
-def unfencing_records(view: View, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
+def unfencing_records(view: ControllerView, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
     change = BrokerRegistrationChangeRecord(broker_id=broker.id, broker_epoch=broker.epoch, fenced=UNFENCE)
     leaderless = yield from concerned_partitions(view.image, has_no_leader)
     records = yield from leader_and_isr_records(view, leaderless, broker_to_add=broker.id)
     return [(change, 0), *records]
 
 
-def controlled_shutdown_records(view: View, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
+def controlled_shutdown_records(view: ControllerView, broker: BrokerRegistration) -> Steps[list[VersionedRecord]]:
     records: list[VersionedRecord] = []
     if not broker.in_controlled_shutdown:
         change = BrokerRegistrationChangeRecord(
@@ -298,7 +298,7 @@ def controlled_shutdown_records(view: View, broker: BrokerRegistration) -> Steps
 
 
 def _offline_directory_records(
-    view: View, broker: BrokerRegistration, request: BrokerHeartbeatRequest
+    view: ControllerView, broker: BrokerRegistration, request: BrokerHeartbeatRequest
 ) -> Steps[list[VersionedRecord]]:
     newly_offline = [directory for directory in broker.directories if directory in request.offline_log_dirs]
     if not newly_offline:
@@ -312,7 +312,9 @@ def _offline_directory_records(
     return [*records, (change, 2)]
 
 
-def unregister_broker(view: View, request: UnregisterBrokerRequest) -> Steps[Outcome[UnregisterBrokerResponse]]:
+def unregister_broker(
+    view: ControllerView, request: UnregisterBrokerRequest
+) -> Steps[ControllerResult[UnregisterBrokerResponse]]:
     broker = view.image.cluster.brokers.get(request.broker_id)
     if broker is None:
         raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"Broker {request.broker_id} is not registered.")
@@ -320,4 +322,4 @@ def unregister_broker(view: View, request: UnregisterBrokerRequest) -> Steps[Out
     eligible = yield from concerned_partitions(view.image, has_eligible(broker.id))
     records += yield from leader_and_isr_records(view, eligible, broker_to_remove=broker.id)
     records.append((UnregisterBrokerRecord(broker_id=broker.id, broker_epoch=broker.epoch), 0))
-    return Outcome(records, UnregisterBrokerResponse())
+    return ControllerResult(records, UnregisterBrokerResponse())

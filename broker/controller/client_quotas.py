@@ -10,8 +10,8 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from broker.controller.view import NO_ERROR, Outcome, ResultError, View, check_record_count
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, ResultError, check_record_count
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
 from broker.metadata.image_records import VersionedRecord
 from broker.network.sockets import may_be_host
@@ -36,7 +36,9 @@ _FRACTION: Final = 1e-6
 """So little is no fraction."""
 
 
-def alter_client_quotas(view: View, request: AlterClientQuotasRequest) -> Steps[Outcome[AlterClientQuotasResponse]]:
+def alter_client_quotas(
+    view: ControllerView, request: AlterClientQuotasRequest
+) -> Steps[ControllerResult[AlterClientQuotasResponse]]:
     records: list[VersionedRecord] = []
     errors: dict[QuotaEntity, ResultError] = {}
     for entry in request.entries:
@@ -64,10 +66,12 @@ def alter_client_quotas(view: View, request: AlterClientQuotasRequest) -> Steps[
             for entity, error in errors.items()
         ]
     )
-    return Outcome([] if request.validate_only else records, response, is_atomic=True)
+    return ControllerResult([] if request.validate_only else records, response, is_atomic=True)
 
 
-def _changes(view: View, entity: QuotaEntity, entry: AlterClientQuotasRequest.EntryData) -> list[VersionedRecord]:
+def _changes(
+    view: ControllerView, entity: QuotaEntity, entry: AlterClientQuotasRequest.EntryData
+) -> list[VersionedRecord]:
     new_values = {operation.key: None if operation.remove else operation.value for operation in entry.ops}
     if len(new_values) != len(entry.ops):
         raise _invalid("The request names a quota of this entity more than once.")

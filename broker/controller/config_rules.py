@@ -34,7 +34,7 @@ _KEYS: dict[int, dict[str, ConfigKey]] = {
 _BROKER_KEYS_OF_TOPICS = frozenset(synonym.name for synonyms in TOPIC_SYNONYMS.values() for synonym in synonyms)
 
 
-class ConfigRulesOfNode:
+class NodeConfigRules:
     """Implements `broker.controller.view.ConfigRules`."""
 
     def __init__(self, config: NodeConfig) -> None:

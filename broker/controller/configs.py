@@ -13,15 +13,15 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 
+from broker.controller.event_queue import Steps
 from broker.controller.view import (
     NO_ERROR,
+    ControllerResult,
+    ControllerView,
     ListRules,
-    Outcome,
     ResultError,
-    View,
     check_record_count,
 )
-from broker.controller.work import Steps
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.metadata.image_records import VersionedRecord
@@ -52,8 +52,8 @@ Operations = Mapping[str, tuple[int, str | None]]
 
 
 def incremental_alter_configs(
-    view: View, request: IncrementalAlterConfigsRequest
-) -> Steps[Outcome[IncrementalAlterConfigsResponse]]:
+    view: ControllerView, request: IncrementalAlterConfigsRequest
+) -> Steps[ControllerResult[IncrementalAlterConfigsResponse]]:
     counts = Counter((resource.resource_type, resource.resource_name) for resource in request.resources)
     records: list[VersionedRecord] = []
     response = IncrementalAlterConfigsResponse()
@@ -74,10 +74,10 @@ def incremental_alter_configs(
             )
         )
         yield
-    return Outcome(_finish(view, records, request.validate_only), response, is_atomic=True)
+    return ControllerResult(_finish(view, records, request.validate_only), response, is_atomic=True)
 
 
-def alter_configs(view: View, request: AlterConfigsRequest) -> Steps[Outcome[AlterConfigsResponse]]:
+def alter_configs(view: ControllerView, request: AlterConfigsRequest) -> Steps[ControllerResult[AlterConfigsResponse]]:
     counts = Counter((resource.resource_type, resource.resource_name) for resource in request.resources)
     records: list[VersionedRecord] = []
     response = AlterConfigsResponse()
@@ -97,10 +97,10 @@ def alter_configs(view: View, request: AlterConfigsRequest) -> Steps[Outcome[Alt
             )
         )
         yield
-    return Outcome(_finish(view, records, request.validate_only), response, is_atomic=True)
+    return ControllerResult(_finish(view, records, request.validate_only), response, is_atomic=True)
 
 
-def altered_records(view: View, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
+def altered_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
     """Returns the records of an incremental change to a resource that exists."""
     current = view.image.configs.of(resource)
     new_values = {
@@ -113,7 +113,7 @@ def altered_records(view: View, resource: ConfigResource, operations: Operations
     return records
 
 
-def set_records(view: View, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
+def set_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
     """Returns the records of the configuration of a resource that is being created."""
     new_values = {
         key: operate(view.rules, resource.type, key, operation, value, None)
@@ -123,7 +123,9 @@ def set_records(view: View, resource: ConfigResource, operations: Operations) ->
     return _changed(resource, {}, new_values)
 
 
-def _replaced_records(view: View, resource: ConfigResource, config: Mapping[str, str | None]) -> list[VersionedRecord]:
+def _replaced_records(
+    view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
+) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
     new_values = {**config, **{key: None for key in current if key not in config}}
     records = _changed(resource, current, new_values)
@@ -196,7 +198,7 @@ def _changed(
 
 
 def _validate(
-    view: View, resource: ConfigResource, current: Mapping[str, str], new_values: Mapping[str, str | None]
+    view: ControllerView, resource: ConfigResource, current: Mapping[str, str], new_values: Mapping[str, str | None]
 ) -> None:
     for key, value in new_values.items():
         _check_value(view, resource, key, value)
@@ -210,7 +212,7 @@ def _validate(
         raise
 
 
-def _check_value(view: View, resource: ConfigResource, key: str, value: str | None) -> None:
+def _check_value(view: ControllerView, resource: ConfigResource, key: str, value: str | None) -> None:
     features = view.image.features
     if value is not None and len(value) > MAX_VALUE_LENGTH:
         raise ApiError(ErrorCode.INVALID_CONFIG, f"The value of {key} is longer than {MAX_VALUE_LENGTH} characters.")
@@ -226,7 +228,7 @@ def _check_value(view: View, resource: ConfigResource, key: str, value: str | No
         raise ApiError(ErrorCode.INVALID_CONFIG, f"{key} needs metadata.version 4.3-IV0 or later.")
 
 
-def _check_exists(view: View, resource: ConfigResource) -> None:
+def _check_exists(view: ControllerView, resource: ConfigResource) -> None:
     if resource.type == ResourceType.TOPIC:
         if resource.name not in view.image.topics.by_name:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"There is no topic '{resource.name}'.")
@@ -241,7 +243,7 @@ def _check_exists(view: View, resource: ConfigResource) -> None:
             raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"There is no node with id {node_id}.")
 
 
-def _finish(view: View, records: list[VersionedRecord], validate_only: bool) -> list[VersionedRecord]:
+def _finish(view: ControllerView, records: list[VersionedRecord], validate_only: bool) -> list[VersionedRecord]:
     check_record_count(records)
     if validate_only:
         return []

@@ -5,7 +5,7 @@
 
 The speculative image is the committed one plus everything that this controller has appended, so two requests in flight
 see each other. One thing is decided after the other, in steps, so that the loop is free for others in between
-(work.py). A controller becomes active once the loader has applied all that was committed before. When it loses
+(event_queue.py). A controller becomes active once the loader has applied all that was committed before. When it loses
 leadership it drops the speculative image and fails the parked requests with NOT_CONTROLLER before anything else
 happens. A standby has no state of its own: it takes over from the loader's image. Answers wait until the loader has
 published the records, not only until they are committed, so a client can see on this node what it was told is done.
@@ -40,20 +40,20 @@ from broker.controller import (
 from broker.controller import alter_partition as partition_reports
 from broker.controller.activation import activation_records
 from broker.controller.broker_sessions import BrokerSessions
+from broker.controller.event_queue import ControllerEventQueue, Steps
 from broker.controller.metadata_quorum import MetadataQuorum
-from broker.controller.partition_news import PartitionNews, reason_of
-from broker.controller.periodic_tasks import PeriodicTasks, Timing
+from broker.controller.partition_change_logger import PartitionChangeLogger, reason_of
+from broker.controller.periodic_tasks import PeriodicTasks, TaskIntervals
 from broker.controller.throttles import ended_throttles
 from broker.controller.view import (
     MAX_RECORDS_PER_BATCH,
     ConfigRules,
-    Outcome,
-    Settings,
-    View,
+    ControllerResult,
+    ControllerSettings,
+    ControllerView,
 )
-from broker.controller.work import Steps, WorkInTurn
 from broker.environment.environment import Clock, Random
-from broker.environment.grouping import slices
+from broker.environment.time_slicing import slices
 from broker.metadata.bootstrap import BootstrapMetadata
 from broker.metadata.delta import ConfigFilter, MetadataDelta
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
@@ -61,7 +61,7 @@ from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.publishers import LoaderManifest
-from broker.metadata.refusals import MetadataRefused, activation_problems
+from broker.metadata.unsupported import UnsupportedMetadataError, activation_problems
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import supported_features
@@ -101,13 +101,15 @@ _MARKERS = (BeginTransactionRecord, EndTransactionRecord, AbortTransactionRecord
 
 Reply: TypeAlias = "asyncio.Future[Message]"
 # A handler takes requests of the class that it is registered for. Those that may take long return steps.
-Handler: TypeAlias = "Callable[[Controller, Any, Terms], Outcome[Any] | Steps[Outcome[Any]]]"
+Handler: TypeAlias = (
+    "Callable[[Controller, Any, ControllerRequestContext], ControllerResult[Any] | Steps[ControllerResult[Any]]]"
+)
 
 RECORDS_AT_ONCE: Final = 500
 """How many records of an outcome that need not be atomic are one batch."""
 
 
-class Terms(NamedTuple):
+class ControllerRequestContext(NamedTuple):
     """What a request comes with: its version, who asks, and who pays for it."""
 
     version: int
@@ -115,7 +117,7 @@ class Terms(NamedTuple):
     charge: Charge
 
 
-class _Parked(NamedTuple):
+class _DeferredResponse(NamedTuple):
     offset: int
     reply: Reply
     response: Message
@@ -124,14 +126,14 @@ class _Parked(NamedTuple):
 class Controller:
     def __init__(
         self,
-        settings: Settings,
+        settings: ControllerSettings,
         rules: ConfigRules,
         quorum: MetadataQuorum,
         loader: MetadataLoader,
         bootstrap: BootstrapMetadata,
         clock: Clock,
         random: Random,
-        timing: Timing,
+        timing: TaskIntervals,
         on_fault: Callable[[Exception], None],
         *,
         local_incarnation: Uuid | None = None,
@@ -156,9 +158,9 @@ class Controller:
         self._is_active = False
         self._is_refused = False
         self._image = EMPTY_IMAGE
-        self._parked: deque[_Parked] = deque()
-        self._work = WorkInTurn(clock)
-        self._news = PartitionNews()
+        self._parked: deque[_DeferredResponse] = deque()
+        self._work = ControllerEventQueue(clock)
+        self._news = PartitionChangeLogger()
         self.sessions = BrokerSessions(
             self, quorum, clock, settings.node_id, timing.broker_session_timeout_s, local_incarnation
         )
@@ -201,7 +203,7 @@ class Controller:
         problems = activation_problems(image, self._bootstrap)
         if problems:
             self._is_refused = True
-            self._on_fault(MetadataRefused(problems))
+            self._on_fault(UnsupportedMetadataError(problems))
             return
         self._image = image
         self.sessions.begin(image)
@@ -225,7 +227,7 @@ class Controller:
         self._tell_leadership()
 
     def _open(self, records: Sequence[VersionedRecord]) -> Steps[None]:
-        yield from self.append(Outcome(records, None, is_atomic=True), "this controller has become active")
+        yield from self.append(ControllerResult(records, None, is_atomic=True), "this controller has become active")
 
     def _renounce(self) -> None:
         """Drops everything that was not committed, and fails the requests that wait for it."""
@@ -260,7 +262,10 @@ class Controller:
         depends on it. `charge` is told of the partitions that are created and deleted."""
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
-            self._work.add(self._answer(request, Terms(version, requester, charge), reply), lambda: _refuse(reply))
+            self._work.add(
+                self._answer(request, ControllerRequestContext(version, requester, charge), reply),
+                lambda: _refuse(reply),
+            )
         else:
             _refuse(reply)
         return reply
@@ -268,7 +273,7 @@ class Controller:
     def do(self, steps: Steps[None]) -> None:
         self._work.add(steps)
 
-    def _answer(self, request: Message, terms: Terms, reply: Reply) -> Steps[None]:
+    def _answer(self, request: Message, terms: ControllerRequestContext, reply: Reply) -> Steps[None]:
         try:
             if _is_late(request):
                 raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request left no time to fulfil it")
@@ -279,7 +284,9 @@ class Controller:
                 from broker.controller.credentials import handle  # few nodes ever have users or tokens
 
                 decided = handle(self.view, request, terms.version, terms.requester, self.clock, self.random)
-            outcome: Outcome[Message] = decided if isinstance(decided, Outcome) else (yield from decided)
+            outcome: ControllerResult[Message] = (
+                decided if isinstance(decided, ControllerResult) else (yield from decided)
+            )
             if outcome.records:
                 offset = yield from self.append(outcome, reason_of(request))
             else:
@@ -293,7 +300,7 @@ class Controller:
         if offset <= self._loader.published_offset:
             reply.set_result(outcome.response)
         else:
-            self._parked.append(_Parked(offset, reply, outcome.response))
+            self._parked.append(_DeferredResponse(offset, reply, outcome.response))
 
     def _last_parked_offset(self) -> int:
         """A request that changes nothing has still seen what others are about to change."""
@@ -308,10 +315,10 @@ class Controller:
                 entry.reply.set_result(entry.response)
 
     @property
-    def view(self) -> View:
-        return View(self._image, self._rules, self._settings)
+    def view(self) -> ControllerView:
+        return ControllerView(self._image, self._rules, self._settings)
 
-    def append(self, outcome: Outcome[Any], reason: str) -> Steps[int]:
+    def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
         """Replays the records into the speculative image and has them written. Returns the offset of the last one."""
         records = outcome.records
         assert not outcome.is_atomic or len(records) <= MAX_RECORDS_PER_BATCH
@@ -358,22 +365,26 @@ class Controller:
 
     # ---- requests that are more than a function of the image
 
-    def _heartbeat(self, request: BrokerHeartbeatRequest, _: Terms) -> Steps[Outcome[Message]]:
+    def _heartbeat(
+        self, request: BrokerHeartbeatRequest, _: ControllerRequestContext
+    ) -> Steps[ControllerResult[Message]]:
         outcome = yield from self.sessions.heartbeat(request)
         self._tasks.schedule()  # The broker's session may be the next to end.
         return outcome
 
-    def _list_reassignments(self, request: ListPartitionReassignmentsRequest) -> Steps[Outcome[Message]]:
-        return Outcome([], (yield from reassignment.list_partition_reassignments(self._loader.image, request)))
+    def _list_reassignments(self, request: ListPartitionReassignmentsRequest) -> Steps[ControllerResult[Message]]:
+        return ControllerResult([], (yield from reassignment.list_partition_reassignments(self._loader.image, request)))
 
-    def _update_features(self, request: UpdateFeaturesRequest, terms: Terms) -> Outcome[Message]:
+    def _update_features(
+        self, request: UpdateFeaturesRequest, terms: ControllerRequestContext
+    ) -> ControllerResult[Message]:
         assert self._claimed_epoch is not None
         context = features.FeatureContext(self._supported_features, self._quorum.kraft_version, terms.version)
         outcome = features.update_features(self.view, request, context)
         if outcome.response.new_kraft_version is not None:
             level = outcome.response.new_kraft_version
             self._quorum.upgrade_kraft_version(self._claimed_epoch, level, request.validate_only)
-        return Outcome(outcome.records, outcome.response.response, outcome.is_atomic)
+        return ControllerResult(outcome.records, outcome.response.response, outcome.is_atomic)
 
 
 def _refuse(reply: Reply) -> None:

@@ -5,7 +5,7 @@ Counterpart: the parts about controllers of ClusterControlManager.
 
 from __future__ import annotations
 
-from broker.controller.view import Outcome, View
+from broker.controller.view import ControllerResult, ControllerView
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import MetadataVersion
 from protocol.messages.controller_registration import ControllerRegistrationRequest, ControllerRegistrationResponse
@@ -13,7 +13,9 @@ from protocol.messages.unregister_controller import UnregisterControllerRequest,
 from protocol.metadata.brokers import RegisterControllerRecord, UnregisterControllerRecord
 
 
-def register_controller(view: View, request: ControllerRegistrationRequest) -> Outcome[ControllerRegistrationResponse]:
+def register_controller(
+    view: ControllerView, request: ControllerRegistrationRequest
+) -> ControllerResult[ControllerRegistrationResponse]:
     if not view.image.features.metadata_version.is_controller_registration_supported:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not know controller registrations.")
     record = RegisterControllerRecord(
@@ -38,10 +40,12 @@ def register_controller(view: View, request: ControllerRegistrationRequest) -> O
             for feature in request.features
         ],
     )
-    return Outcome([(record, 0)], ControllerRegistrationResponse(), is_atomic=True)
+    return ControllerResult([(record, 0)], ControllerRegistrationResponse(), is_atomic=True)
 
 
-def unregister_controller(view: View, request: UnregisterControllerRequest) -> Outcome[UnregisterControllerResponse]:
+def unregister_controller(
+    view: ControllerView, request: UnregisterControllerRequest
+) -> ControllerResult[UnregisterControllerResponse]:
     controller_id = request.controller_id
     if controller_id == view.settings.node_id:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Controller {controller_id} is active, and stays registered.")
@@ -53,4 +57,4 @@ def unregister_controller(view: View, request: UnregisterControllerRequest) -> O
     if controller_id not in view.image.cluster.controllers:
         raise ApiError(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, f"Controller {controller_id} is not registered.")
     record = UnregisterControllerRecord(controller_id=controller_id)
-    return Outcome([(record, 0)], UnregisterControllerResponse(error_message=None), is_atomic=True)
+    return ControllerResult([(record, 0)], UnregisterControllerResponse(error_message=None), is_atomic=True)

@@ -7,9 +7,9 @@ from broker.controller.delegation_tokens import (
     expire_delegation_token,
     renew_delegation_token,
 )
+from broker.controller.event_queue import Steps
 from broker.controller.scram_users import alter_user_scram_credentials
-from broker.controller.view import Outcome, View
-from broker.controller.work import Steps
+from broker.controller.view import ControllerResult, ControllerView
 from broker.environment.environment import Clock, Random
 from protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from protocol.messages.create_delegation_token import CreateDelegationTokenRequest
@@ -19,8 +19,8 @@ from protocol.schema import Message
 
 
 def handle(
-    view: View, request: Message, version: int, requester: str, clock: Clock, random: Random
-) -> Outcome[Message] | Steps[Outcome[Message]]:
+    view: ControllerView, request: Message, version: int, requester: str, clock: Clock, random: Random
+) -> ControllerResult[Message] | Steps[ControllerResult[Message]]:
     """`requester` is the principal that asks."""
     now_ms = clock.wall_ms()
     if isinstance(request, AlterUserScramCredentialsRequest):

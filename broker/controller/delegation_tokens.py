@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, Outcome, View
+from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, ControllerResult, ControllerView
 from broker.metadata.image import DelegationToken
 from broker.metadata.image_records import VersionedRecord, delegation_token_record
 from broker.security.tokens import TokenSettings, has_expired, may_renew
@@ -27,8 +27,8 @@ USER: Final = "User"
 
 
 def create_delegation_token(
-    view: View, request: CreateDelegationTokenRequest, version: int, requester: str, new_id: Uuid, now_ms: int
-) -> Outcome[CreateDelegationTokenResponse]:
+    view: ControllerView, request: CreateDelegationTokenRequest, version: int, requester: str, new_id: Uuid, now_ms: int
+) -> ControllerResult[CreateDelegationTokenResponse]:
     owner = requester
     if request.owner_principal_name:
         owner = f"{request.owner_principal_type}:{request.owner_principal_name}"
@@ -43,7 +43,7 @@ def create_delegation_token(
             raise ApiError(ErrorCode.INVALID_PRINCIPAL_TYPE)
     except ApiError as error:
         response.error_code = error.code
-        return Outcome([], response)
+        return ControllerResult([], response)
     lifetime_ms = settings.max_lifetime_ms
     if request.max_lifetime_ms > 0:
         lifetime_ms = min(lifetime_ms, request.max_lifetime_ms)
@@ -62,12 +62,12 @@ def create_delegation_token(
     response.max_timestamp_ms = token.max_timestamp_ms
     response.token_id = token_id
     response.hmac = settings.secret.hmac_of(token_id)
-    return Outcome([delegation_token_record(token_id, token)], response)
+    return ControllerResult([delegation_token_record(token_id, token)], response)
 
 
 def renew_delegation_token(
-    view: View, request: RenewDelegationTokenRequest, requester: str, now_ms: int
-) -> Outcome[RenewDelegationTokenResponse]:
+    view: ControllerView, request: RenewDelegationTokenRequest, requester: str, now_ms: int
+) -> ControllerResult[RenewDelegationTokenResponse]:
     try:
         settings = _settings(view)
         token_id, token = _found(view, settings, request.hmac)
@@ -75,35 +75,35 @@ def renew_delegation_token(
             raise ApiError(ErrorCode.DELEGATION_TOKEN_EXPIRED)
         _check_renewer(token, requester)
     except ApiError as error:
-        return Outcome([], RenewDelegationTokenResponse(error_code=error.code))
+        return ControllerResult([], RenewDelegationTokenResponse(error_code=error.code))
     renewal_ms = settings.renewal_ms
     if request.renew_period_ms > 0:
         renewal_ms = min(renewal_ms, request.renew_period_ms)
     expiry_ms = min(token.max_timestamp_ms, now_ms + renewal_ms)
     record = delegation_token_record(token_id, token._replace(expiration_timestamp_ms=expiry_ms))
-    return Outcome([record], RenewDelegationTokenResponse(expiry_timestamp_ms=expiry_ms))
+    return ControllerResult([record], RenewDelegationTokenResponse(expiry_timestamp_ms=expiry_ms))
 
 
 def expire_delegation_token(
-    view: View, request: ExpireDelegationTokenRequest, requester: str, now_ms: int
-) -> Outcome[ExpireDelegationTokenResponse]:
+    view: ControllerView, request: ExpireDelegationTokenRequest, requester: str, now_ms: int
+) -> ControllerResult[ExpireDelegationTokenResponse]:
     """A negative period ends the token at once, also one that has expired."""
     try:
         token_id, token = _found(view, _settings(view), request.hmac)
         _check_renewer(token, requester)
         if request.expiry_time_period_ms < 0:
             record = (RemoveDelegationTokenRecord(token_id=token_id), 0)
-            return Outcome([record], ExpireDelegationTokenResponse(expiry_timestamp_ms=now_ms))
+            return ControllerResult([record], ExpireDelegationTokenResponse(expiry_timestamp_ms=now_ms))
         if has_expired(token, now_ms):
             raise ApiError(ErrorCode.DELEGATION_TOKEN_EXPIRED)
     except ApiError as error:
-        return Outcome([], ExpireDelegationTokenResponse(error_code=error.code))
+        return ControllerResult([], ExpireDelegationTokenResponse(error_code=error.code))
     expiry_ms = min(token.max_timestamp_ms, now_ms + request.expiry_time_period_ms)
     changed = delegation_token_record(token_id, token._replace(expiration_timestamp_ms=expiry_ms))
-    return Outcome([changed], ExpireDelegationTokenResponse(expiry_timestamp_ms=expiry_ms))
+    return ControllerResult([changed], ExpireDelegationTokenResponse(expiry_timestamp_ms=expiry_ms))
 
 
-def remove_expired_tokens(view: View, now_ms: int) -> Outcome[bool]:
+def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult[bool]:
     """The response says whether there are more."""
     tokens = view.image.delegation_tokens.tokens
     expired = [token_id for token_id, token in tokens.items() if has_expired(token, now_ms)]
@@ -111,10 +111,10 @@ def remove_expired_tokens(view: View, now_ms: int) -> Outcome[bool]:
     for token_id in expired[:MAX_RECORDS_PER_USER_OPERATION]:
         logger.info("Delegation token %s of %s has expired.", token_id, tokens[token_id].owner)
         records.append((RemoveDelegationTokenRecord(token_id=token_id), 0))
-    return Outcome(records, len(expired) > len(records))
+    return ControllerResult(records, len(expired) > len(records))
 
 
-def _settings(view: View) -> TokenSettings:
+def _settings(view: ControllerView) -> TokenSettings:
     if view.settings.tokens is None:
         raise ApiError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
     if not view.image.features.metadata_version.is_delegation_token_supported:
@@ -122,7 +122,7 @@ def _settings(view: View) -> TokenSettings:
     return view.settings.tokens
 
 
-def _found(view: View, settings: TokenSettings, shown: bytes) -> tuple[str, DelegationToken]:
+def _found(view: ControllerView, settings: TokenSettings, shown: bytes) -> tuple[str, DelegationToken]:
     tokens = view.image.delegation_tokens.tokens
     token_id = settings.secret.find(tokens, shown)
     if token_id is None:

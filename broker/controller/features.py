@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
-from broker.controller.view import Outcome, View
+from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import CLUSTER_DEFAULT, ResourceType
 from broker.metadata.image_records import VersionedRecord
@@ -56,7 +56,9 @@ class FeatureUpdate(NamedTuple):
     new_kraft_version: int | None
 
 
-def update_features(view: View, request: UpdateFeaturesRequest, context: FeatureContext) -> Outcome[FeatureUpdate]:
+def update_features(
+    view: ControllerView, request: UpdateFeaturesRequest, context: FeatureContext
+) -> ControllerResult[FeatureUpdate]:
     levels = {
         METADATA_VERSION: int(view.image.features.metadata_version),
         KRAFT_VERSION: context.kraft_version,
@@ -83,12 +85,14 @@ def update_features(view: View, request: UpdateFeaturesRequest, context: Feature
                 records.append((FeatureLevelRecord(name=name, feature_level=level), 0))
     except ApiError as error:
         message = f"No feature was changed: {error.message}"
-        return Outcome([], FeatureUpdate(UpdateFeaturesResponse(error_code=error.code, error_message=message), None))
+        return ControllerResult(
+            [], FeatureUpdate(UpdateFeaturesResponse(error_code=error.code, error_message=message), None)
+        )
     if request.validate_only:
-        return Outcome([], FeatureUpdate(_success(request, context), new_kraft_version))
+        return ControllerResult([], FeatureUpdate(_success(request, context), new_kraft_version))
     if proposed.get(ELIGIBLE_LEADER_REPLICAS_VERSION, 0) > levels.get(ELIGIBLE_LEADER_REPLICAS_VERSION, 0):
         records = [*_elr_safety_records(view), *records]
-    return Outcome(records, FeatureUpdate(_success(request, context), new_kraft_version), is_atomic=True)
+    return ControllerResult(records, FeatureUpdate(_success(request, context), new_kraft_version), is_atomic=True)
 
 
 def _upgrade_type(update: UpdateFeaturesRequest.FeatureUpdateKey, request_version: int) -> int:
@@ -97,7 +101,9 @@ def _upgrade_type(update: UpdateFeaturesRequest.FeatureUpdateKey, request_versio
     return update.upgrade_type
 
 
-def _check_level(view: View, context: FeatureContext, name: str, level: int, current: int, upgrade_type: int) -> None:
+def _check_level(
+    view: ControllerView, context: FeatureContext, name: str, level: int, current: int, upgrade_type: int
+) -> None:
     if upgrade_type not in (*UpgradeType,):
         raise _invalid(name, level, f"{upgrade_type} is no kind of upgrade.")
     if name not in FEATURES and name != METADATA_VERSION:
@@ -125,7 +131,7 @@ def _check_level(view: View, context: FeatureContext, name: str, level: int, cur
         raise _invalid(name, level, "It cannot be lowered.")
 
 
-def _supporters(view: View, context: FeatureContext) -> Iterator[tuple[str, Mapping[str, VersionRange]]]:
+def _supporters(view: ControllerView, context: FeatureContext) -> Iterator[tuple[str, Mapping[str, VersionRange]]]:
     yield f"Controller {view.settings.node_id}", context.supported
     for broker in view.image.cluster.brokers.values():
         yield f"Broker {broker.id}", broker.supported_features
@@ -138,7 +144,7 @@ def _supporters(view: View, context: FeatureContext) -> Iterator[tuple[str, Mapp
                 yield f"Controller {voter_id}, which has not registered,", {}
 
 
-def _metadata_version_record(view: View, level: int, upgrade_type: int) -> FeatureLevelRecord:
+def _metadata_version_record(view: ControllerView, level: int, upgrade_type: int) -> FeatureLevelRecord:
     current, wanted = view.image.features.metadata_version, MetadataVersion(level)
     if wanted < current and metadata_changed_between(wanted, current):
         reason = "It could drop metadata"
@@ -151,7 +157,7 @@ def _metadata_version_record(view: View, level: int, upgrade_type: int) -> Featu
     return FeatureLevelRecord(name=METADATA_VERSION, feature_level=level)
 
 
-def _elr_safety_records(view: View) -> list[VersionedRecord]:
+def _elr_safety_records(view: ControllerView) -> list[VersionedRecord]:
     """Returns records that set min.insync.replicas for the whole cluster and remove it from single brokers. ELR needs
     one value for all."""
     records: list[VersionedRecord] = []

@@ -1,6 +1,6 @@
 """How leaders and in-sync replicas change when brokers come, go, shut down or lose directories, and by elections.
 
-What may concern all partitions is work in steps (work.py).
+What may concern all partitions is work in steps (event_queue.py).
 
 Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsrs, BrokersToElrs.
 """
@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterable
 from functools import cache
 from typing import NamedTuple
 
-from broker.controller.partition_change import Election, PartitionChange
-from broker.controller.view import NO_ERROR, Outcome, ResultError, View
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.partition_change import ElectionType, PartitionChange
+from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, ResultError
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration, without
@@ -72,7 +72,7 @@ def has_leaderships(image: MetadataImage, broker_id: int) -> Steps[bool]:
 
 
 def leader_and_isr_records(
-    view: View,
+    view: ControllerView,
     partitions: Iterable[PartitionRef],
     *,
     broker_to_remove: int = NO_LEADER,
@@ -95,7 +95,7 @@ def leader_and_isr_records(
     for topic, partition_id, partition in partitions:
         change = PartitionChange(view, topic, partition_id, partition, is_acceptable)
         if allows_unclean(topic.name):
-            change.election = Election.UNCLEAN
+            change.election = ElectionType.UNCLEAN
         if broker_shut_down_uncleanly != NO_LEADER:
             change.unclean_shutdown_replicas = (broker_shut_down_uncleanly,)
         change.isr = without(partition.isr, gone)
@@ -106,16 +106,16 @@ def leader_and_isr_records(
     return records
 
 
-def records_without(view: View, broker_id: int) -> Steps[list[VersionedRecord]]:
+def records_without(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns the changes of all partitions that the broker is in sync for, as it leaves them."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
 
 
-def elect_leaders(view: View, request: ElectLeadersRequest) -> Steps[Outcome[ElectLeadersResponse]]:
+def elect_leaders(view: ControllerView, request: ElectLeadersRequest) -> Steps[ControllerResult[ElectLeadersResponse]]:
     if request.election_type not in (PREFERRED_ELECTION, UNCLEAN_ELECTION):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{request.election_type} is no type of election.")
-    election = Election.UNCLEAN if request.election_type == UNCLEAN_ELECTION else Election.PREFERRED
+    election = ElectionType.UNCLEAN if request.election_type == UNCLEAN_ELECTION else ElectionType.PREFERRED
     records: list[VersionedRecord] = []
     response = ElectLeadersResponse()
     wanted: Iterable[tuple[str, Iterable[int]]]
@@ -137,11 +137,11 @@ def elect_leaders(view: View, request: ElectLeadersRequest) -> Steps[Outcome[Ele
                     partition_id=partition_id, error_code=error.code, error_message=error.message
                 )
             )
-    return Outcome(records, response)
+    return ControllerResult(records, response)
 
 
 def _elect_leader(
-    view: View, name: str, partition_id: int, election: Election, records: list[VersionedRecord]
+    view: ControllerView, name: str, partition_id: int, election: ElectionType, records: list[VersionedRecord]
 ) -> ResultError:
     topic = view.image.topics.by_name.get(name)
     if topic is None:
@@ -149,7 +149,7 @@ def _elect_leader(
     partition = topic.partitions.get(partition_id)
     if partition is None:
         return ResultError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"There is no partition {name}-{partition_id}.")
-    if partition.has_leader if election is Election.UNCLEAN else partition.has_preferred_leader:
+    if partition.has_leader if election is ElectionType.UNCLEAN else partition.has_preferred_leader:
         return ResultError(ErrorCode.ELECTION_NOT_NEEDED, ErrorCode.ELECTION_NOT_NEEDED.message)
     change = PartitionChange(view, topic, partition_id, partition)
     change.election = election
@@ -157,7 +157,7 @@ def _elect_leader(
     if record is None:
         code = (
             ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
-            if election is Election.UNCLEAN
+            if election is ElectionType.UNCLEAN
             else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE
         )
         return ResultError(code, code.message)
@@ -165,7 +165,7 @@ def _elect_leader(
     return NO_ERROR
 
 
-def balance_leaders(view: View) -> Steps[Outcome[bool]]:
+def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
     """Elects the preferred replica for partitions that another one leads. The response is True if there may be more to
     do."""
     records: list[VersionedRecord] = []
@@ -174,23 +174,23 @@ def balance_leaders(view: View) -> Steps[Outcome[bool]]:
         if partition.has_preferred_leader:
             continue
         if len(records) >= MAX_ELECTIONS_PER_ROUND:
-            return Outcome(records, True)
+            return ControllerResult(records, True)
         change = PartitionChange(view, topic, partition_id, partition)
-        change.election = Election.PREFERRED
+        change.election = ElectionType.PREFERRED
         record = change.build()
         if record is not None:
             records.append(record)
-    return Outcome(records, False)
+    return ControllerResult(records, False)
 
 
-def elect_unclean_leaders(view: View) -> Steps[Outcome[bool]]:
+def elect_unclean_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
     """Elects leaders for leaderless partitions of topics that allow unclean elections. The response is True if there
     may be more to do."""
     records: list[VersionedRecord] = []
     for topic, partition_id, _ in (yield from concerned_partitions(view.image, has_no_leader)):
         yield
         if len(records) >= MAX_ELECTIONS_PER_ROUND:
-            return Outcome(records, True)
+            return ControllerResult(records, True)
         if view.allows_unclean_election(topic.name):
-            _elect_leader(view, topic.name, partition_id, Election.UNCLEAN, records)
-    return Outcome(records, False)
+            _elect_leader(view, topic.name, partition_id, ElectionType.UNCLEAN, records)
+    return ControllerResult(records, False)

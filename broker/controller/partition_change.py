@@ -19,7 +19,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from broker.controller.placement import default_directory
-from broker.controller.view import View
+from broker.controller.view import ControllerView
 from broker.metadata.image import TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import (
@@ -36,7 +36,7 @@ from protocol.ids import Uuid
 from protocol.metadata.topics import PartitionChangeRecord
 
 
-class Election(Enum):
+class ElectionType(Enum):
     ONLINE = "keep the leader while it qualifies, else the first replica that does"
     PREFERRED = "the preferred replica if it qualifies, else as online"
     UNCLEAN = "as online, and if none qualifies, the first live replica"
@@ -48,7 +48,7 @@ class PartitionChange:
 
     def __init__(
         self,
-        view: View,
+        view: ControllerView,
         topic: TopicImage,
         partition_id: int,
         partition: PartitionRegistration,
@@ -65,7 +65,7 @@ class PartitionChange:
         self._is_alive = is_acceptable_leader or self._cluster.is_active
         self._assigned: dict[int, Uuid] = {}
         """The directories in which brokers now report their replicas."""
-        self.election = Election.ONLINE
+        self.election = ElectionType.ONLINE
         self.isr: tuple[int, ...] = partition.isr
         self.replicas: tuple[int, ...] = partition.replicas
         self.removing: tuple[int, ...] = partition.removing_replicas
@@ -128,7 +128,7 @@ class PartitionChange:
     def _elected_leader(self) -> tuple[int, bool]:
         """Returns the new leader, and whether its election is unclean."""
         preferred = self.replicas[0]
-        if self.election is Election.PREFERRED and self._qualifies(preferred):
+        if self.election is ElectionType.PREFERRED and self._qualifies(preferred):
             return preferred, False
         if self._qualifies(self._partition.leader):
             return self._partition.leader, False
@@ -137,7 +137,7 @@ class PartitionChange:
                 return replica, False
         if self._can_elect_last_known_leader():
             return self._partition.last_known_elr[0], True
-        if self.election is Election.UNCLEAN:
+        if self.election is ElectionType.UNCLEAN:
             for replica in self.replicas:
                 if self._can_lead(replica):
                     return replica, True
@@ -251,7 +251,7 @@ class Reassignment(NamedTuple):
         return cls((*target, *removing), removing, adding)
 
 
-class Revert(NamedTuple):
+class ReassignmentRevert(NamedTuple):
     """What a partition goes back to when its reassignment is cancelled. It `is_unclean` if only added replicas are in
     sync, because one of the others then has to lead without being known to have everything."""
 
@@ -260,7 +260,7 @@ class Revert(NamedTuple):
     is_unclean: bool
 
     @classmethod
-    def of(cls, partition: PartitionRegistration) -> Revert:
+    def of(cls, partition: PartitionRegistration) -> ReassignmentRevert:
         replicas = without(partition.replicas, partition.adding_replicas)
         isr = without(partition.isr, partition.adding_replicas)
         if isr:

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from broker.controller import leadership
 from broker.controller.broker_sessions import BrokerSessions
-from broker.controller.view import ActiveController, Outcome
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.view import ActiveController, ControllerResult
 from broker.environment.environment import Clock
 from protocol.errors import ApiError, ErrorCode
 from protocol.metadata.log import NoOpRecord
@@ -28,7 +28,7 @@ TIMER_MARGIN_S: Final = 0.001
 """Sessions end just after their last moment."""
 
 
-class Timing(NamedTuple):
+class TaskIntervals(NamedTuple):
     """All in seconds. An interval of None switches its task off."""
 
     broker_session_timeout_s: float = 9.0
@@ -39,7 +39,9 @@ class Timing(NamedTuple):
 
 
 class PeriodicTasks:
-    def __init__(self, controller: ActiveController, sessions: BrokerSessions, timing: Timing, clock: Clock) -> None:
+    def __init__(
+        self, controller: ActiveController, sessions: BrokerSessions, timing: TaskIntervals, clock: Clock
+    ) -> None:
         self._controller = controller
         self._sessions = sessions
         self._timing = timing
@@ -139,7 +141,7 @@ class PeriodicTasks:
             yield from self._remove_expired_tokens(now_s)
         idle = self._timing.max_idle_interval_s
         if idle is not None and now_s >= self._last_append_s + idle:
-            yield from self._controller.append(Outcome([(NoOpRecord(), 0)], None), "nothing else was written")
+            yield from self._controller.append(ControllerResult([(NoOpRecord(), 0)], None), "nothing else was written")
 
     def _remove_expired_tokens(self, now_s: float) -> Steps[None]:
         from broker.controller.delegation_tokens import remove_expired_tokens  # few clusters have tokens

@@ -33,7 +33,7 @@ from protocol.ids import Uuid
 T = TypeVar("T")
 
 
-class Placer:
+class ReplicaPlacer:
     """Places the partitions of one request. One placer serves all its topics, so that their load spreads, too."""
 
     def __init__(self, cluster: ClusterImage, random: Random) -> None:

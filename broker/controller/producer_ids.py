@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.controller.view import Outcome, View, check_broker_epoch
+from broker.controller.view import ControllerResult, ControllerView, check_broker_epoch
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 from protocol.metadata.producer_ids import ProducerIdsRecord
@@ -17,7 +17,9 @@ BLOCK_SIZE: Final = 1000
 _MAX_PRODUCER_ID: Final = 2**63 - 1
 
 
-def allocate_producer_ids(view: View, request: AllocateProducerIdsRequest) -> Outcome[AllocateProducerIdsResponse]:
+def allocate_producer_ids(
+    view: ControllerView, request: AllocateProducerIdsRequest
+) -> ControllerResult[AllocateProducerIdsResponse]:
     check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
     first = max(0, view.image.producer_ids.next_producer_id)
     if first > _MAX_PRODUCER_ID - BLOCK_SIZE:
@@ -26,4 +28,4 @@ def allocate_producer_ids(view: View, request: AllocateProducerIdsRequest) -> Ou
         broker_id=request.broker_id, broker_epoch=request.broker_epoch, next_producer_id=first + BLOCK_SIZE
     )
     response = AllocateProducerIdsResponse(producer_id_start=first, producer_id_len=BLOCK_SIZE)
-    return Outcome([(record, 0)], response)
+    return ControllerResult([(record, 0)], response)

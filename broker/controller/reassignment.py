@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from broker.controller.partition_change import Election, PartitionChange, Reassignment, Revert
+from broker.controller.event_queue import Steps
+from broker.controller.partition_change import ElectionType, PartitionChange, Reassignment, ReassignmentRevert
 from broker.controller.topics import check_manual_replicas
-from broker.controller.view import Outcome, ResultError, View, check_record_count
-from broker.controller.work import Steps
+from broker.controller.view import ControllerResult, ControllerView, ResultError, check_record_count
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
@@ -28,10 +28,10 @@ from protocol.messages.list_partition_reassignments import (
 
 
 def alter_partition_reassignments(
-    view: View, request: AlterPartitionReassignmentsRequest
-) -> Steps[Outcome[AlterPartitionReassignmentsResponse]]:
+    view: ControllerView, request: AlterPartitionReassignmentsRequest
+) -> Steps[ControllerResult[AlterPartitionReassignmentsResponse]]:
     if not request.topics:
-        return Outcome([], AlterPartitionReassignmentsResponse())
+        return ControllerResult([], AlterPartitionReassignmentsResponse())
     records: list[VersionedRecord] = []
     response = AlterPartitionReassignmentsResponse(
         allow_replication_factor_change=request.allow_replication_factor_change, error_message=None
@@ -53,11 +53,11 @@ def alter_partition_reassignments(
                     records.append(record)
             yield
     check_record_count(records)
-    return Outcome(records, response, is_atomic=True)
+    return ControllerResult(records, response, is_atomic=True)
 
 
 def _reassign(
-    view: View,
+    view: ControllerView,
     topic_name: str,
     target: AlterPartitionReassignmentsRequest.ReassignablePartition,
     allow_replication_factor_change: bool,
@@ -84,10 +84,10 @@ def _reassign(
     return change.build()
 
 
-def _cancel(view: View, topic: TopicImage, partition: PartitionRegistration, change: PartitionChange) -> None:
+def _cancel(view: ControllerView, topic: TopicImage, partition: PartitionRegistration, change: PartitionChange) -> None:
     if not partition.is_reassigning:
         raise ApiError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
-    revert = Revert.of(partition)
+    revert = ReassignmentRevert.of(partition)
     allows_unclean = view.allows_unclean_election(topic.name)
     if revert.is_unclean and not allows_unclean:
         raise ApiError(
@@ -95,7 +95,7 @@ def _cancel(view: View, topic: TopicImage, partition: PartitionRegistration, cha
             "Cancelling this reassignment would need an unclean election, which the topic does not allow.",
         )
     if allows_unclean:
-        change.election = Election.UNCLEAN
+        change.election = ElectionType.UNCLEAN
     change.replicas, change.isr = revert.replicas, revert.isr
     change.removing = change.adding = ()
 

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.controller.broker_watch import BrokerWatch, WatchedConnection
+from broker.controller.broker_monitor import BrokerMonitor, MonitoredConnection
 from broker.controller.controller import Controller
 from broker.controller.heartbeats import BrokerIncarnation
 from broker.environment.deferred import then
@@ -42,7 +42,7 @@ class ControllerRequests:
         self,
         controller: Controller,
         raft: RaftDriver,
-        watch: BrokerWatch,
+        watch: BrokerMonitor,
         quota: MutationQuota,
         authorizer: Authorizer | None = None,
         needs: Mapping[int, tuple[Need, ...]] | None = None,
@@ -76,11 +76,11 @@ class ControllerRequests:
             if request.SPEC.key in CHANGES_OF_ACLS:
                 return _failed(ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer"))
             return self._decide(request, version, origin)
-        from broker.controller.rights import Asker, permitted  # an open node never needs it
+        from broker.controller.authorization import Requester, permitted  # an open node never needs it
 
         try:
             self._check(request, origin)
-            permit = permitted(request, Asker(authorizer, origin), self._controller.image)
+            permit = permitted(request, Requester(authorizer, origin), self._controller.image)
         except ApiError as error:
             return _failed(error)
         if permit is None:
@@ -102,7 +102,7 @@ class ControllerRequests:
         request: BrokerHeartbeatRequest,
         version: int,
         origin: Origin,
-        connection: WatchedConnection,
+        connection: MonitoredConnection,
     ) -> asyncio.Future[Message]:
         """Answers a heartbeat that has come over the connection, which is watched from then on."""
         try:

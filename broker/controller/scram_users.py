@@ -6,8 +6,8 @@ and one user cannot be altered twice at once. Counterpart: ScramControlManager (
 
 from __future__ import annotations
 
-from broker.controller.view import Outcome, View, check_record_count
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.view import ControllerResult, ControllerView, check_record_count
 from broker.metadata.image_records import VersionedRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_user_scram_credentials import (
@@ -23,8 +23,8 @@ Upsertion = AlterUserScramCredentialsRequest.ScramCredentialUpsertion
 
 
 def alter_user_scram_credentials(
-    view: View, request: AlterUserScramCredentialsRequest
-) -> Steps[Outcome[AlterUserScramCredentialsResponse]]:
+    view: ControllerView, request: AlterUserScramCredentialsRequest
+) -> Steps[ControllerResult[AlterUserScramCredentialsResponse]]:
     changes: list[Deletion | Upsertion] = [*request.deletions, *request.upsertions]
     made: dict[str, UserScramCredentialRecord | RemoveUserScramCredentialRecord] = {}
     errors: dict[str, ApiError] = {}
@@ -44,11 +44,13 @@ def alter_user_scram_credentials(
     results += [Result(user=name, error_code=error.code, error_message=error.message) for name, error in errors.items()]
     records: list[VersionedRecord] = [(record, 0) for record in made.values()]
     check_record_count(records)
-    return Outcome(records, AlterUserScramCredentialsResponse(results=results), is_atomic=True)
+    return ControllerResult(records, AlterUserScramCredentialsResponse(results=results), is_atomic=True)
 
 
 # The messages are Apache Kafka's: its tests want these words.
-def _record(view: View, change: Deletion | Upsertion) -> UserScramCredentialRecord | RemoveUserScramCredentialRecord:
+def _record(
+    view: ControllerView, change: Deletion | Upsertion
+) -> UserScramCredentialRecord | RemoveUserScramCredentialRecord:
     if not view.image.features.metadata_version.is_scram_supported:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "The current metadata.version does not support SCRAM")
     if not change.name:

@@ -14,15 +14,15 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from broker.controller.configs import ConfigOperation, set_records
-from broker.controller.placement import Placer, default_directory
+from broker.controller.event_queue import Steps
+from broker.controller.placement import ReplicaPlacer, default_directory
 from broker.controller.view import (
     MAX_PARTITIONS_PER_REQUEST,
-    Outcome,
+    ControllerResult,
+    ControllerView,
     ResultError,
-    View,
     check_record_count,
 )
-from broker.controller.work import Steps
 from broker.environment.environment import Random
 from broker.metadata.image import ConfigResource, ResourceType, TopicImage
 from broker.metadata.image_records import VersionedRecord
@@ -46,10 +46,10 @@ FIRST_VERSION_WITH_CONFIGS = 5
 
 
 def create_topics(
-    view: View, request: CreateTopicsRequest, random: Random, version: int, charge: Charge = NO_CHARGE
-) -> Steps[Outcome[CreateTopicsResponse]]:
+    view: ControllerView, request: CreateTopicsRequest, random: Random, version: int, charge: Charge = NO_CHARGE
+) -> Steps[ControllerResult[CreateTopicsResponse]]:
     _check_partition_total(view, request)
-    placer, told = Placer(view.image.cluster, random), _ToldConfigs(view)
+    placer, told = ReplicaPlacer(view.image.cluster, random), _ResponseConfigs(view)
     counts = Counter(topic.name for topic in request.topics)
     folders = {name.lower(): name for name in view.image.topics.by_name} if view.settings.ignores_letter_case else None
     records: list[VersionedRecord] = []
@@ -76,10 +76,10 @@ def create_topics(
         response.topics.append(result)
         yield
     check_record_count(records)
-    return Outcome([] if request.validate_only else records, response, is_atomic=True)
+    return ControllerResult([] if request.validate_only else records, response, is_atomic=True)
 
 
-def _check_partition_total(view: View, request: CreateTopicsRequest) -> None:
+def _check_partition_total(view: ControllerView, request: CreateTopicsRequest) -> None:
     total = 0
     for topic in request.topics:
         if topic.assignments:
@@ -100,11 +100,11 @@ def _check_total(total: int) -> None:
 
 
 def _create_topic(
-    view: View,
+    view: ControllerView,
     topic: CreateTopicsRequest.CreatableTopic,
     topic_id: Uuid,
-    placer: Placer,
-    told_configs: _ToldConfigs | None,
+    placer: ReplicaPlacer,
+    told_configs: _ResponseConfigs | None,
     charge: Charge,
 ) -> Steps[tuple[CreateTopicsResponse.CreatableTopicResult, list[VersionedRecord]]]:
     config_records = _creation_config(view, topic)
@@ -120,7 +120,7 @@ def _create_topic(
     return result, records
 
 
-def _check_new_name(view: View, name: str, folders: Mapping[str, str] | None) -> None:
+def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] | None) -> None:
     """`folders` has the topics by the folders of their logs, where the file system ignores letter case."""
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")
@@ -145,7 +145,7 @@ def _check_new_name(view: View, name: str, folders: Mapping[str, str] | None) ->
         )
 
 
-def _creation_config(view: View, topic: CreateTopicsRequest.CreatableTopic) -> list[VersionedRecord]:
+def _creation_config(view: ControllerView, topic: CreateTopicsRequest.CreatableTopic) -> list[VersionedRecord]:
     without_value = [config.name for config in topic.configs if config.value is None]
     if without_value:
         raise ApiError(ErrorCode.INVALID_CONFIG, f"These keys have no value: {', '.join(without_value)}.")
@@ -156,7 +156,9 @@ def _creation_config(view: View, topic: CreateTopicsRequest.CreatableTopic) -> l
     return set_records(view, resource, operations)
 
 
-def _manual_partitions(view: View, topic: CreateTopicsRequest.CreatableTopic) -> Steps[list[PartitionRegistration]]:
+def _manual_partitions(
+    view: ControllerView, topic: CreateTopicsRequest.CreatableTopic
+) -> Steps[list[PartitionRegistration]]:
     if topic.replication_factor != BROKER_DEFAULT or topic.num_partitions != BROKER_DEFAULT:
         raise ApiError(
             ErrorCode.INVALID_REQUEST,
@@ -179,7 +181,7 @@ def _manual_partitions(view: View, topic: CreateTopicsRequest.CreatableTopic) ->
     return [by_index[index] for index in range(len(by_index))]
 
 
-def check_manual_replicas(view: View, replicas: Sequence[int], replication_factor: int | None) -> None:
+def check_manual_replicas(view: ControllerView, replicas: Sequence[int], replication_factor: int | None) -> None:
     """Raises INVALID_REPLICA_ASSIGNMENT unless the replicas are registered brokers, each given once, and as many as the
     replication factor says, if there is one."""
     problem = None
@@ -199,7 +201,7 @@ def check_manual_replicas(view: View, replicas: Sequence[int], replication_facto
         raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, problem)
 
 
-def _manual_partition(view: View, index: int, replicas: Sequence[int]) -> PartitionRegistration:
+def _manual_partition(view: ControllerView, index: int, replicas: Sequence[int]) -> PartitionRegistration:
     partition = _new_partition(view, replicas)
     if partition is None:
         raise ApiError(
@@ -210,7 +212,7 @@ def _manual_partition(view: View, index: int, replicas: Sequence[int]) -> Partit
 
 
 def _placed_partitions(
-    view: View, topic: CreateTopicsRequest.CreatableTopic, placer: Placer
+    view: ControllerView, topic: CreateTopicsRequest.CreatableTopic, placer: ReplicaPlacer
 ) -> Steps[list[PartitionRegistration]]:
     if topic.replication_factor < BROKER_DEFAULT or topic.replication_factor == 0:
         raise ApiError(
@@ -227,7 +229,9 @@ def _placed_partitions(
     return (yield from _place(view, count, factor, placer))
 
 
-def _place(view: View, count: int, replication_factor: int, placer: Placer) -> Steps[list[PartitionRegistration]]:
+def _place(
+    view: ControllerView, count: int, replication_factor: int, placer: ReplicaPlacer
+) -> Steps[list[PartitionRegistration]]:
     partitions = []
     for replicas in placer.place(count, replication_factor):
         partition = _new_partition(view, replicas)
@@ -240,7 +244,7 @@ def _place(view: View, count: int, replication_factor: int, placer: Placer) -> S
     return partitions
 
 
-def _new_partition(view: View, replicas: Sequence[int]) -> PartitionRegistration | None:
+def _new_partition(view: ControllerView, replicas: Sequence[int]) -> PartitionRegistration | None:
     """Returns None if no replica is alive."""
     cluster = view.image.cluster
     isr = tuple(broker_id for broker_id in replicas if cluster.is_active(broker_id))
@@ -258,7 +262,7 @@ def _new_partition(view: View, replicas: Sequence[int]) -> PartitionRegistration
 
 
 def _partition_records(
-    view: View, topic_id: Uuid, first_index: int, partitions: Sequence[PartitionRegistration]
+    view: ControllerView, topic_id: Uuid, first_index: int, partitions: Sequence[PartitionRegistration]
 ) -> Steps[list[VersionedRecord]]:
     features = view.image.features
     version, elr_enabled = features.metadata_version, features.is_elr_enabled
@@ -269,10 +273,10 @@ def _partition_records(
     return records
 
 
-class _ToldConfigs:
+class _ResponseConfigs:
     """The configurations that the answer shows of the new topics, made once for all topics with the same settings."""
 
-    def __init__(self, view: View) -> None:
+    def __init__(self, view: ControllerView) -> None:
         self._view = view
         self._known: dict[tuple[tuple[str, str], ...], list[CreateTopicsResponse.CreatableTopicConfigs]] = {}
 
@@ -299,7 +303,7 @@ class _ToldConfigs:
         ]
 
 
-class _Named(NamedTuple):
+class _TopicReference(NamedTuple):
     """A topic as a deletion names it, by its name or by its id."""
 
     name: str | None
@@ -307,14 +311,14 @@ class _Named(NamedTuple):
 
 
 def delete_topics(
-    view: View, request: DeleteTopicsRequest, version: int, charge: Charge = NO_CHARGE
-) -> Steps[Outcome[DeleteTopicsResponse]]:
+    view: ControllerView, request: DeleteTopicsRequest, version: int, charge: Charge = NO_CHARGE
+) -> Steps[ControllerResult[DeleteTopicsResponse]]:
     if not view.settings.delete_topic_enable:
         # This error code came with version 3.
         code = ErrorCode.INVALID_REQUEST if version < 3 else ErrorCode.TOPIC_DELETION_DISABLED
         raise ApiError(code, "Deleting topics is switched off (delete.topic.enable).")
-    wanted = [_Named(name, ZERO_UUID) for name in request.topic_names]
-    wanted += [_Named(topic.name, topic.topic_id) for topic in request.topics]
+    wanted = [_TopicReference(name, ZERO_UUID) for name in request.topic_names]
+    wanted += [_TopicReference(topic.name, topic.topic_id) for topic in request.topics]
     counts = Counter(wanted)
     found = Counter(topic.id for topic in (_find(view, named) for named in counts) if topic is not None)
     records: list[VersionedRecord] = []
@@ -338,16 +342,16 @@ def delete_topics(
             continue
         records.append((RemoveTopicRecord(topic_id=topic.id), 0))
     check_record_count(records)
-    return Outcome(records, response, is_atomic=True)
+    return ControllerResult(records, response, is_atomic=True)
 
 
-def _find(view: View, named: _Named) -> TopicImage | None:
+def _find(view: ControllerView, named: _TopicReference) -> TopicImage | None:
     if named.name is None:
         return view.image.topics.by_id.get(named.topic_id)
     return view.image.topics.by_name.get(named.name)
 
 
-def _check_deletion(named: _Named, count: int, topic: TopicImage | None, found: Counter[Uuid]) -> None:
+def _check_deletion(named: _TopicReference, count: int, topic: TopicImage | None, found: Counter[Uuid]) -> None:
     if named.name is None and named.topic_id == ZERO_UUID:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Neither a topic name nor a topic id is given.")
     if named.name is not None and named.topic_id != ZERO_UUID:
@@ -361,13 +365,13 @@ def _check_deletion(named: _Named, count: int, topic: TopicImage | None, found: 
 
 
 def create_partitions(
-    view: View, request: CreatePartitionsRequest, random: Random, charge: Charge = NO_CHARGE
-) -> Steps[Outcome[CreatePartitionsResponse]]:
+    view: ControllerView, request: CreatePartitionsRequest, random: Random, charge: Charge = NO_CHARGE
+) -> Steps[ControllerResult[CreatePartitionsResponse]]:
     present = view.image.topics.by_name
     _check_total(
         sum(max(0, each.count - len(present[each.name].partitions)) for each in request.topics if each.name in present)
     )
-    placer = Placer(view.image.cluster, random)
+    placer = ReplicaPlacer(view.image.cluster, random)
     counts = Counter(topic.name for topic in request.topics)
     records: list[VersionedRecord] = []
     response = CreatePartitionsResponse()
@@ -384,11 +388,11 @@ def create_partitions(
         except ApiError as error:
             result.error_code, result.error_message = ResultError.of(error)
     check_record_count(records)
-    return Outcome([] if request.validate_only else records, response, is_atomic=True)
+    return ControllerResult([] if request.validate_only else records, response, is_atomic=True)
 
 
 def _create_partitions(
-    view: View, request: CreatePartitionsRequest.CreatePartitionsTopic, placer: Placer, charge: Charge
+    view: ControllerView, request: CreatePartitionsRequest.CreatePartitionsTopic, placer: ReplicaPlacer, charge: Charge
 ) -> Steps[list[VersionedRecord]]:
     topic = view.image.topics.by_name.get(request.name)
     if topic is None:

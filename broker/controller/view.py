@@ -1,7 +1,8 @@
 """What every controller function takes and returns.
 
-A controller function is pure: it reads a `View` (the speculative image, settings, the rules of configuration keys) and
-returns an `Outcome` of records to append and the response to send once they are committed. It never changes anything.
+A controller function is pure: it reads a `ControllerView` (the speculative image, settings, the rules of configuration
+keys) and returns an `ControllerResult` of records to append and the response to send once they are committed. It never
+changes anything.
 
 Counterpart: ControllerResult, ControllerRequestContext.
 """
@@ -11,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
 
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
@@ -70,7 +71,7 @@ class ConfigRules(ListRules, Protocol):
         ...
 
 
-class Settings(NamedTuple):
+class ControllerSettings(NamedTuple):
     node_id: int
     cluster_id: str
     default_replication_factor: int = 1
@@ -84,10 +85,10 @@ class Settings(NamedTuple):
     """Whether the file system of this node does."""
 
 
-class View(NamedTuple):
+class ControllerView(NamedTuple):
     image: MetadataImage
     rules: ConfigRules
-    settings: Settings
+    settings: ControllerSettings
 
     def topic_value(self, topic_name: str, key: str) -> str:
         configs = self.image.configs
@@ -102,7 +103,7 @@ class View(NamedTuple):
         return self.topic_value(topic_name, UNCLEAN_LEADER_ELECTION).lower() == "true"
 
 
-class Outcome(NamedTuple, Generic[Response_co]):
+class ControllerResult(NamedTuple, Generic[Response_co]):
     """The records to append and the response. Records of an atomic outcome must be one Raft batch; others may be cut
     into several."""
 
@@ -118,14 +119,14 @@ class ActiveController(Protocol):
     def is_active(self) -> bool: ...
 
     @property
-    def view(self) -> View: ...
+    def view(self) -> ControllerView: ...
 
     def do(self, steps: Steps[None]) -> None:
         """Does the work once all is done that was asked for before. It may raise ApiError; it is dropped if this
         controller is active no longer."""
         ...
 
-    def append(self, outcome: Outcome[Any], reason: str) -> Steps[int]:
+    def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
         """Has the records written, and returns the offset of the last. This is a part of the work that `do` does.
         `reason` is for the node's own log."""
         ...

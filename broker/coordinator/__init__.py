@@ -8,5 +8,5 @@ leadership. Losing leadership fails parked replies first, so no offset commit is
 A coordinator that is cut off does not hear of its successor. Its writes are never committed, but it could report old
 offsets, and a transaction would copy records again. So it reports stable offsets (`require_stable`) only while all
 in-sync replicas have just fetched. If one is silent, the active controller has to commit a record first
-(`broker/cluster/current_metadata.py`).
+(`broker/cluster/metadata_freshness.py`).
 """

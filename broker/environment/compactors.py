@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, Protocol, TypeAlias
 
 import msgspec
 
-from broker.environment.own_process import start_own_process
+from broker.environment.child_process import start_child_process
 from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, framed
 
 if TYPE_CHECKING:
@@ -33,15 +33,15 @@ COMMAND: Final = "compact-for-node"
 """What tells the entry to be this process. No user ever types it."""
 
 
-class CompactionFailed(Exception):
+class CompactionError(Exception):
     """The pass has come to nothing. What it had reported before is finished."""
 
 
-class CompactorDied(CompactionFailed):
+class CompactorDiedError(CompactionError):
     """Something has ended whoever was doing the pass."""
 
 
-class NoCompactor(CompactionFailed):
+class CompactorUnavailableError(CompactionError):
     """Nobody can be found to do passes, whatever the log."""
 
 
@@ -93,10 +93,10 @@ class CompactorProcess:
         ours, theirs = socket.socketpair()
         with theirs:
             try:
-                self._process = await self._executor.run(start_own_process, COMMAND, theirs)
+                self._process = await self._executor.run(start_child_process, COMMAND, theirs)
             except OSError as error:
                 ours.close()
-                raise NoCompactor(f"the process for it cannot be started: {error}") from None
+                raise CompactorUnavailableError(f"the process for it cannot be started: {error}") from None
         self._reader, self._writer = await asyncio.open_unix_connection(sock=ours)
 
     async def report(self) -> Report:
@@ -106,18 +106,20 @@ class CompactorProcess:
         except (EOFError, ConnectionError):
             raise await self._death() from None
         if isinstance(found, str):
-            raise CompactionFailed(found)
+            raise CompactionError(found)
         return found
 
-    async def _death(self) -> CompactionFailed:
+    async def _death(self) -> CompactionError:
         assert self._process is not None
         code = await self._executor.run(self._process.wait)
         if code >= 0:
             # It ends by itself only where something that it needs is not there.
-            return NoCompactor(f"the process for it has ended with {code}, and its standard error output says why")
+            return CompactorUnavailableError(
+                f"the process for it has ended with {code}, and its standard error output says why"
+            )
         name = signal.Signals(-code).name
         hint = ", as the kernel does where memory runs out" if code == -signal.SIGKILL else ""
-        return CompactorDied(f"the process that read it was killed by {name}{hint}")
+        return CompactorDiedError(f"the process that read it was killed by {name}{hint}")
 
     def limit(self, bytes_per_second: float) -> None:
         if self._writer is not None:

@@ -19,7 +19,7 @@ BOUNDS_S: Final = tuple(_SHORTEST_S * _GROWTH**power for power in range(88))
 from them is off by a fifth at most, and by a tenth as a rule."""
 
 
-class Durations:
+class DurationHistogram:
     """Counts durations, by how long they were."""
 
     __slots__ = ("counts", "sum_s")
@@ -42,7 +42,7 @@ class RequestStats:
 
     Times run from when the last byte of a request was received. `queue` lasts until it starts, `local` until its
     handler has done its part, and `remote` while it then waits for replicas, data or other members. `total` is all of
-    it, until there is an answer. How answers leave is timed for a few (`sending.py`)."""
+    it, until there is an answer. How answers leave is timed for a few (`response_timing.py`)."""
 
     __slots__ = (
         "by_version",
@@ -65,26 +65,27 @@ class RequestStats:
         """How often answers held each error code, NONE included."""
         self.parked = 0
         """How many requests wait now."""
-        self.queue = Durations()
-        self.local = Durations()
-        self.remote = Durations()
-        self.total = Durations()
+        self.queue = DurationHistogram()
+        self.local = DurationHistogram()
+        self.remote = DurationHistogram()
+        self.total = DurationHistogram()
         self.waits = 0
         """How many requests have waited."""
-        self.response_queue = Durations()
-        self.response_send = Durations()
-        self.throttled: Durations | None = None
+        self.response_queue = DurationHistogram()
+        self.response_send = DurationHistogram()
+        self.throttled: DurationHistogram | None = None
         """For how long clients had to pause, if they ever had to."""
 
     def throttle(self, duration_s: float) -> None:
         """Counts a request after which its client has to pause."""
         if self.throttled is None:
-            self.throttled = Durations()
+            self.throttled = DurationHistogram()
         self.throttled.add(duration_s)
 
     def answered(self, received_s: float, started_s: float, now_s: float) -> None:
         """Counts a request that waited for nothing."""
-        # `Durations.add`, three times over: calls would cost as much as the work. Of the parts, no sums are shown.
+        # `DurationHistogram.add`, three times over: calls would cost as much as the work. Of the parts, no sums are
+        # shown.
         total, total_s = self.total, now_s - received_s
         bucket = bisect_left(BOUNDS_S, total_s)
         total.counts[bucket] += 1

@@ -7,7 +7,7 @@ import math
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING
 
-from broker.environment.compactors import CompactionFailed, Report
+from broker.environment.compactors import CompactionError, Report
 from storage.compaction.compact import compact
 from storage.compaction.job import CompactionJob
 from storage.compaction.throttle import Throttle
@@ -50,7 +50,7 @@ class LocalCompactor:
             try:
                 found = await self._lane.run(_advance, self._steps)
             except Exception as error:
-                raise CompactionFailed(str(error)) from error
+                raise CompactionError(str(error)) from error
             if found is not None:
                 return found
             nap_s, self._nap_s = self._nap_s, 0.0
@@ -67,4 +67,4 @@ class LocalCompactor:
 def _advance(steps: Iterator[Report | None]) -> Report | None:
     for report in steps:
         return report
-    raise CompactionFailed("the pass was stopped")
+    raise CompactionError("the pass was stopped")

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import Final, TextIO
 
-from broker.environment.output import Output
+from broker.environment.output import NonBlockingOutput
 from client.escaping import escape
 from config.definition import ConfigError
 
@@ -73,11 +73,13 @@ def parse_levels(texts: Iterable[str]) -> dict[str, int]:
     return levels
 
 
-def configure(levels: dict[str, int], *, as_json: bool = False, stream: TextIO | Output | None = None) -> None:
+def configure(
+    levels: dict[str, int], *, as_json: bool = False, stream: TextIO | NonBlockingOutput | None = None
+) -> None:
     """Sets logging up, in place of what was set up before."""
     handler = logging.StreamHandler(stream or sys.stderr)
     handler.setFormatter(JsonFormatter() if as_json else LineFormatter())
-    if isinstance(handler.stream, Output):
+    if isinstance(handler.stream, NonBlockingOutput):
         handler.stream.tell_gap = gap_line(handler)
     root = logging.getLogger()
     root.handlers[:] = [handler]

@@ -27,7 +27,7 @@ PATIENCE_S: Final = 2.0
 """How long a process that ends waits for a reader that takes nothing."""
 
 
-class Output(io.TextIOBase):
+class NonBlockingOutput(io.TextIOBase):
     """A text stream whose `write` never waits. A line is written once it has ended."""
 
     def __init__(self, fd: int) -> None:
@@ -150,7 +150,7 @@ def _tell_gap(count: int) -> str:
     return f"({count} lines are missing here: they could not be written in time)\n"
 
 
-_outputs: list[Output] = []
+_outputs: list[NonBlockingOutput] = []
 
 
 def take_over() -> None:
@@ -160,12 +160,14 @@ def take_over() -> None:
     _open_standard_descriptors()
     for name, fd in (("stdout", 1), ("stderr", 2)):
         stream = getattr(sys, name)
-        if stream is not getattr(sys, f"__{name}__") or isinstance(stream, Output):
+        if stream is not getattr(sys, f"__{name}__") or isinstance(stream, NonBlockingOutput):
             continue
         if stream is not None:
             stream.flush()
         # Where both are the same file, one Output keeps the lines in order.
-        output = next((each for each in _outputs if os.path.sameopenfile(each.fileno(), fd)), None) or Output(fd)
+        output = next(
+            (each for each in _outputs if os.path.sameopenfile(each.fileno(), fd)), None
+        ) or NonBlockingOutput(fd)
         if output not in _outputs:
             _outputs.append(output)
             atexit.register(output.drain)

@@ -8,7 +8,7 @@ import logging
 from raft.troubles import Troubles
 
 
-class Retry:
+class RetryBackoff:
     def __init__(self, log: logging.Logger, what: str, *, first_s: float, longest_s: float) -> None:
         """`what` names what is tried, such as "the registration of controller 1"."""
         self._what = what

@@ -17,7 +17,7 @@ class _Sample:
         self.sum = 0.0
 
 
-class Samples:
+class WindowedSum:
     """The sum over the last `samples` windows of the length `window`."""
 
     __slots__ = ("_samples", "_samples_max", "_span", "_window", "total")

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Mapping
 from typing import Any, Final
 
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from broker.metadata.image import (
     Acl,
     AclsImage,

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from broker.environment.environment import Clock
 from broker.environment.error_counts import ErrorCounts, error_counting
-from broker.environment.grouping import in_slices, portions
+from broker.environment.time_slicing import in_slices, portions
 from protocol.schema import Buffer, Message, encode, encode_in_steps
 from protocol.wire import encode_unsigned_varint
 

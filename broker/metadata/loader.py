@@ -21,13 +21,13 @@ from itertools import chain
 from typing import Protocol, TypeAlias
 
 from broker.environment.environment import Clock
-from broker.environment.grouping import slice_end_s
+from broker.environment.time_slicing import slice_end_s
 from broker.metadata.delta import ConfigFilter, MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, FeaturesImage, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import VersionedRecord, image_records
 from broker.metadata.publishers import LoaderManifest, LongWork, Publisher
-from broker.metadata.refusals import MetadataRefused
 from broker.metadata.registrations import BrokerRegistration
+from broker.metadata.unsupported import UnsupportedMetadataError
 from protocol.ids import OffsetAndEpoch
 from protocol.metadata.log import AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord
 from protocol.schema import Message
@@ -219,7 +219,7 @@ class MetadataLoader:
 
     def _fail(self, error: Exception) -> None:
         self._is_closed = True
-        if not isinstance(error, MetadataRefused):  # That error has its own message.
+        if not isinstance(error, UnsupportedMetadataError):  # That error has its own message.
             logger.critical("The metadata log cannot be applied past offset %d.", self._position.offset, exc_info=error)
         self._on_fault(error)
 

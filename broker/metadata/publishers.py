@@ -21,7 +21,7 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.environment.environment import Clock
-from broker.environment.grouping import done, in_slices
+from broker.environment.time_slicing import done, in_slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 

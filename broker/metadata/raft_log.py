@@ -40,7 +40,7 @@ from raft.snapshots import (
 )
 from storage.failures import TransientStorageError, storage_error
 from storage.files import Files, ReadableFiles
-from storage.flushing import FlushJob
+from storage.flush import FlushJob
 from storage.leftovers import base_offsets_of
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig

@@ -29,23 +29,23 @@ from typing import Any, Protocol, TypeVar
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
 from broker.api.handlers.context import ControllerServices
-from broker.cluster.registration import BrokerIdentity, BrokerState, RegistrationFailed
+from broker.cluster.registration import BrokerIdentity, BrokerState, RegistrationError
 from broker.environment.environment import Environment, thread_cpu_s
 from broker.environment.errors import StartupError
-from broker.environment.loop_watch import LoopWatch
+from broker.environment.loop_monitor import LoopMonitor
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.metadata.elections import ElectionCounts
-from broker.metadata.refusals import MetadataRefused, RefusalPublisher, level_refusals
 from broker.metadata.registrations import Endpoint as RegisteredEndpoint
+from broker.metadata.unsupported import UnsupportedMetadataError, UnsupportedMetadataPublisher, level_refusals
 from broker.network.server.listeners import Server
 from broker.node.broker_role import STOP_GRACE_S, BrokerRole
-from broker.node.kept_identity import KeptIdentity
 from broker.node.lost_metadata import problem_with_unknown_topics
+from broker.node.migrated_identity import MigratedIdentity
 from broker.node.node_listeners import NodeListeners, server_limits
 from broker.node.node_logs import NodeLogs
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
-from broker.node.waiting import A_LEADER, Waiting
+from broker.node.wait_reporter import A_LEADER, WaitReporter
 from broker.security.configured import new_authorizer
 from client.addresses import own_host_name
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
@@ -65,7 +65,7 @@ T = TypeVar("T")
 _logger = logging.getLogger("broker.node.node")
 
 
-class Page(Protocol):
+class StatusServer(Protocol):
     """The page that tells of a node over HTTP."""
 
     async def start(self) -> None:
@@ -80,7 +80,7 @@ class Node:
         self,
         config: NodeConfig,
         environment: Environment,
-        new_page: Callable[[Node], Page] | None = None,
+        new_page: Callable[[Node], StatusServer] | None = None,
         security: NodeSecurity | None = None,
     ) -> None:
         """`security` is there already where its mistakes had to be told earlier."""
@@ -101,7 +101,7 @@ class Node:
         self.is_wired = False
         """Whether all parts are made. They may not have started yet."""
         self.election_counts = ElectionCounts(config.node_id)
-        self.loop_watch = LoopWatch(environment.clock, thread_cpu_s)
+        self.loop_watch = LoopMonitor(environment.clock, thread_cpu_s)
         self.page = None if new_page is None else new_page(self)
         self._down = AsyncExitStack()
         self._down.callback(environment.executor.close)
@@ -131,7 +131,7 @@ class Node:
             await self._start()
         except _REFUSALS as error:
             reason = str(error)
-            if isinstance(error, RegistrationFailed):
+            if isinstance(error, RegistrationError):
                 reason = "; ".join([reason, *self.quorum.troubles.present()])
             await self.stop()
             raise StartupError(reason) from error
@@ -172,7 +172,7 @@ class Node:
         self.dynamic_config = DynamicConfig(self._config, self.security.check)
         if self._config.is_broker:
             self._make_broker(incarnation)
-        self._waiting = Waiting(self.quorum.troubles, self._waits_for, lambda: self._is_started)
+        self._waiting = WaitReporter(self.quorum.troubles, self._waits_for, lambda: self._is_started)
         self._down.callback(self._waiting.stop)
         self._waiting.start()
         self.is_wired = True
@@ -189,7 +189,7 @@ class Node:
             self._install_publishers()
         self._is_started = True
         if self._config.barnabas_migrated_cluster:
-            kept = KeptIdentity(self._environment, [*self._config.log_dirs, self._config.metadata_log_dir])
+            kept = MigratedIdentity(self._environment, [*self._config.log_dirs, self._config.metadata_log_dir])
             self.dynamic_config.add_listener(kept.settle)
             kept.settle(self.dynamic_config.layers)
 
@@ -277,7 +277,7 @@ class Node:
         try:
             await asyncio.wait((registered, refused), return_when=asyncio.FIRST_COMPLETED)
             if problems := unserved_levels():
-                raise MetadataRefused(problems)
+                raise UnsupportedMetadataError(problems)
             if refused.done():
                 await refused
         finally:
@@ -296,7 +296,7 @@ class Node:
             while not replayed.done():
                 silence_s = min(clock.monotonic() - begun_s, self.quorum.raft.leader_silence_s)
                 if silence_s >= timeout_s:
-                    raise RegistrationFailed(
+                    raise RegistrationError(
                         f"Broker {self._config.node_id} could not register: no controller that leads the quorum has "
                         f"answered for {timeout_s:g} s (initial.broker.registration.timeout.ms)"
                     )
@@ -381,7 +381,7 @@ class Node:
         config, quorum = self._config, self.quorum
         authorizer = quorum.authorizer
         quorum.loader.install(
-            RefusalPublisher(
+            UnsupportedMetadataPublisher(
                 config.insecure_ignore,
                 lambda text: _logger.warning("%s", text),
                 has_authorizer=authorizer is not None,
@@ -497,7 +497,7 @@ class Node:
             return
         self._fault = fault
         is_plain = isinstance(
-            fault, MetadataRefused | NodeIdTaken | QuorumFault | StartupError | StorageError | OSError
+            fault, UnsupportedMetadataError | NodeIdTaken | QuorumFault | StartupError | StorageError | OSError
         )
         if self._is_started or not is_plain:  # otherwise whoever waits for the start tells why it failed
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
@@ -508,10 +508,10 @@ class Node:
 
 
 _REFUSALS = (
-    MetadataRefused,
+    UnsupportedMetadataError,
     NodeIdTaken,
     QuorumFault,
-    RegistrationFailed,
+    RegistrationError,
     DirectoryError,
     QuorumStateError,
     SnapshotError,

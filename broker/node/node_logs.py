@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from broker.environment.environment import Environment
-from broker.environment.grouping import grouped, slices
+from broker.environment.time_slicing import grouped, slices
 from broker.network.sockets import raise_descriptor_limit, segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
 from config.node_config import NodeConfig

@@ -48,7 +48,7 @@ BROKER_MECHANISM: Final = "sasl.mechanism.inter.broker.protocol"
 FILE_KEYS: Final = ("ssl.keystore.location", "ssl.truststore.location")
 
 
-class _Secured:
+class _SecuredListener:
     """A listener that speaks more than plain text: one of this node, one of others, or both."""
 
     def __init__(self, name: str, properties: dict[str, str]) -> None:
@@ -94,7 +94,7 @@ class NodeSecurity:
         self._config = config
         self._environment = environment
         self._now_ms = environment.clock.wall_ms
-        self._secured: dict[str, _Secured] = {}
+        self._secured: dict[str, _SecuredListener] = {}
         self._changed_ms: dict[str, int] = {}
         """When each file of keys or certificates was changed for the last time."""
         self._jobs = PeriodicJobs()
@@ -152,7 +152,7 @@ class NodeSecurity:
                 secured.incoming = Incoming(protocol, secured.properties, self._read, sasl, self._now_ms)
         return secured.incoming
 
-    def _demands(self, secured: _Secured) -> SaslDemands:
+    def _demands(self, secured: _SecuredListener) -> SaslDemands:
         """Returns what a listener demands of logins. Raises CredentialsError."""
         from broker.security.demands import SaslDemands, Surroundings  # an open node does without it
 
@@ -160,7 +160,7 @@ class NodeSecurity:
         surroundings = Surroundings(clock, random, executor.lane("credentials"), self._image)
         return SaslDemands(secured.name, secured.properties, self._read, surroundings)
 
-    def _login(self, secured: _Secured, mechanism_key: str) -> Login:
+    def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
         """Returns who this node is to the listeners of others. Raises CredentialsError."""
         from client.credentials.sasl_login import NoLogin, SaslLogin
         from client.credentials.sasl_properties import SaslProperties
@@ -188,13 +188,13 @@ class NodeSecurity:
                 )
         return secured.outgoing
 
-    def _listener(self, name: str) -> _Secured:
+    def _listener(self, name: str) -> _SecuredListener:
         if name not in self._secured:
             properties = self._config.listener_properties(name)
             if self._config.listener_security_protocol_map[name] in OVER_SASL:
                 # Who logs in needs no certificate, unless the listener has this key for itself (KIP-684).
                 properties["ssl.client.auth"] = properties.get(f"listener.name.{name.lower()}.ssl.client.auth", "none")
-            self._secured[name] = _Secured(name, properties)
+            self._secured[name] = _SecuredListener(name, properties)
             if self._is_started:
                 self._watch()
         return self._secured[name]
@@ -240,7 +240,7 @@ class NodeSecurity:
                 how = "has ended" if end < now else "ends"
                 _logger.warning("listener %s: its certificate %s on %s", secured.name, how, end.date())
 
-    async def _renew(self, secured: _Secured) -> None:
+    async def _renew(self, secured: _SecuredListener) -> None:
         try:
             await self._lane.run(secured.renew, secured.with_stores_of(self._config))
         except CredentialsError as error:
@@ -262,7 +262,7 @@ class NodeSecurity:
         return times
 
 
-def _files_of(secured: _Secured) -> list[str]:
+def _files_of(secured: _SecuredListener) -> list[str]:
     return [secured.properties[key] for key in FILE_KEYS if key in secured.properties]
 
 

@@ -13,23 +13,23 @@ from typing import TYPE_CHECKING, Final
 
 from broker.api.api import ListenerKind, served_on
 from broker.cluster.channel import ClusterControllerChannel
-from broker.cluster.majority_watch import MajorityWatch
+from broker.cluster.majority_monitor import MajorityMonitor
 from broker.cluster.registration import ControllerIdentity, ControllerRegistrar
-from broker.controller.broker_watch import BrokerWatch
-from broker.controller.config_rules import ConfigRulesOfNode
+from broker.controller.broker_monitor import BrokerMonitor
+from broker.controller.config_rules import NodeConfigRules
 from broker.controller.controller import Controller
-from broker.controller.periodic_tasks import Timing
+from broker.controller.periodic_tasks import TaskIntervals
 from broker.controller.requests import ControllerRequests
-from broker.controller.view import Settings
+from broker.controller.view import ControllerSettings
 from broker.environment.environment import Environment
 from broker.metadata.bootstrap import read_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.publishers import Publisher
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
-from broker.metadata.refusals import level_refusals
 from broker.metadata.registrations import Endpoint
 from broker.metadata.snapshots import SnapshotGenerator
+from broker.metadata.unsupported import level_refusals
 from broker.network.raft_transport import RaftTransport
 from broker.network.reachability import Reachability
 from broker.network.server.address_quota import AddressQuota
@@ -121,11 +121,11 @@ class QuorumMember:
             append_linger_ms=_append_linger_ms(config),
             troubles=self.troubles,
         )
-        self.majority = MajorityWatch(
+        self.majority = MajorityMonitor(
             config.node_id, lambda: self.raft.voters, config.controller_listener_names[0], _is_refused
         )
         self._is_open = True
-        rules = ConfigRulesOfNode(config)
+        rules = NodeConfigRules(config)
         self.loader = MetadataLoader(clock, lambda: self.raft.high_watermark, self._on_fault, rules.is_known)
         self.cache = MetadataCache(lambda: self.raft.kraft_version)
         if config.is_controller:
@@ -142,7 +142,7 @@ class QuorumMember:
                 local_incarnation=incarnation if config.is_broker else None,
                 is_known_config=rules.is_known,
             )
-            self._watch = BrokerWatch(config.node_id, self.controller, config.inter_broker_listener_name, _accepts)
+            self._watch = BrokerMonitor(config.node_id, self.controller, config.inter_broker_listener_name, _accepts)
             needs = {
                 key: api.needs(ListenerKind.CONTROLLER).whole for key, api in served_on(ListenerKind.CONTROLLER).items()
             }
@@ -243,8 +243,8 @@ async def _accepts(host: str, port: int, timeout_s: float) -> bool | None:
     return await accepts(host, port, timeout_s)
 
 
-def _settings(config: NodeConfig, cluster_id: str, *, ignores_case: bool) -> Settings:
-    return Settings(
+def _settings(config: NodeConfig, cluster_id: str, *, ignores_case: bool) -> ControllerSettings:
+    return ControllerSettings(
         node_id=config.node_id,
         cluster_id=cluster_id,
         default_replication_factor=config.default_replication_factor,
@@ -315,9 +315,9 @@ def _append_linger_ms(config: NodeConfig) -> int:
     return config.controller_quorum_append_linger_ms if APPEND_LINGER in config.original else 0
 
 
-def _timing(config: NodeConfig) -> Timing:
+def _timing(config: NodeConfig) -> TaskIntervals:
     idle_ms = config.metadata_max_idle_interval_ms
-    return Timing(
+    return TaskIntervals(
         broker_session_timeout_s=config.broker_session_timeout_ms / 1000,
         max_idle_interval_s=idle_ms / 1000 if idle_ms else None,
         leader_imbalance_check_interval_s=(

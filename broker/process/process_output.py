@@ -10,7 +10,7 @@ import logging
 import sys
 
 from broker.environment.logs import JsonFormatter, gap_line
-from broker.environment.output import Output
+from broker.environment.output import NonBlockingOutput
 from client.escaping import escape_lines
 
 
@@ -29,7 +29,7 @@ class OwnLines:
 
     def __init__(self, *, as_json: bool = False) -> None:
         self._formatter = JsonFormatter() if as_json else None
-        if self._formatter is not None and isinstance(sys.stdout, Output):
+        if self._formatter is not None and isinstance(sys.stdout, NonBlockingOutput):
             sys.stdout.tell_gap = gap_line(self._formatter)
 
     def tell(self, text: str, node_id: int | None = None, level: int = logging.WARNING) -> None:

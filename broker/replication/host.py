@@ -14,7 +14,7 @@ from protocol.errors import StorageError
 from raft.log_throttle import LogThrottle
 
 if TYPE_CHECKING:
-    from broker.replication.leader.refused_batches import RefusedBatches
+    from broker.replication.leader.rejected_batches import RejectedBatches
     from broker.replication.replica import Replica
 
 
@@ -24,13 +24,13 @@ class ReplicaHost(Protocol):
     selects_by_rack: bool
     topics_stats: TopicsStats
     slow_directories: SlowDirectories
-    refused_batches: RefusedBatches
+    refused_batches: RejectedBatches
     invalid_throttle: LogThrottle
 
     @property
-    def fetchers(self) -> LeaderFetches: ...
+    def fetchers(self) -> FetcherManager: ...
     @property
-    def follower_starts(self) -> StoredStarts: ...
+    def follower_starts(self) -> DurableStartOffsets: ...
 
     # The metadata.
 
@@ -53,7 +53,7 @@ class ReplicaHost(Protocol):
     def directory_thread(self, log_dir: str) -> DirectoryThread: ...
 
 
-class LeaderFetches(Protocol):
+class FetcherManager(Protocol):
     """What this broker fetches from leaders."""
 
     @property
@@ -61,7 +61,7 @@ class LeaderFetches(Protocol):
     def has_synced(self, replica: Replica) -> None: ...
 
 
-class StoredStarts(Protocol):
+class DurableStartOffsets(Protocol):
     """Where the logs of followers begin, as told to their leaders."""
 
     def told(self, replica: Replica) -> int: ...

@@ -24,7 +24,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from broker.environment.environment import Clock, Executor
-from broker.environment.grouping import Slices, grouped, slices
+from broker.environment.time_slicing import TimeSlicer, grouped, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType, TopicImage
 from broker.metadata.part_deltas import ConfigsDelta
@@ -66,7 +66,7 @@ AssignDirectory = Callable[[Uuid, int, Uuid], None]
 """(topic id, partition, directory id)"""
 
 
-class _Wanted(NamedTuple):
+class _LocalPartition(NamedTuple):
     """A partition that is to be hosted here."""
 
     topic_partition: TopicPartition
@@ -175,19 +175,19 @@ class ReplicaPublisher:
             return
         async with self._turns:
             waiting, self._without_room = self._without_room, {}
-            missing: list[_Wanted] = []
+            missing: list[_LocalPartition] = []
             for name, topic_id in waiting.items():
                 registration = self._image.topics.partition(topic_id, name.partition)
                 is_missing = self._manager.offline_topic_id(name) == topic_id
                 if is_missing and registration is not None and self._node_id in registration.replicas:
-                    missing.append(_Wanted(name, topic_id, registration))
+                    missing.append(_LocalPartition(name, topic_id, registration))
             await self._create(missing)
 
     async def _apply_in_turn(
         self, topics: TopicsDelta | None, to_configure: Iterable[Replica | None], *, is_first: bool
     ) -> None:
         async with self._turns:
-            turns = Slices(self._clock)
+            turns = TimeSlicer(self._clock)
             for replica in to_configure:
                 self._configure(replica)
                 await turns.pause()
@@ -199,15 +199,15 @@ class ReplicaPublisher:
     async def _apply(self, changes: LocalReplicaChanges, *, is_first: bool) -> None:
         if is_first:
             self._high_watermarks = await self._executor.run(self._read_high_watermarks)
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for topic_partition, topic_id in changes.deletes.items():
             self._delete(topic_partition, topic_id)
             await turns.pause()
         if changes.followers and not self._manager.fetchers.is_loaded:
             await self._executor.run(self._manager.fetchers.load)
-        missing: list[_Wanted] = []
+        missing: list[_LocalPartition] = []
         for topic_partition, info in (*changes.leaders.items(), *changes.followers.items()):
-            wanted = _Wanted(topic_partition, info.topic_id, info.partition)
+            wanted = _LocalPartition(topic_partition, info.topic_id, info.partition)
             if not self._host_existing(wanted):
                 missing.append(wanted)
             await turns.pause()
@@ -258,7 +258,7 @@ class ReplicaPublisher:
             replica.become_follower(registration)
             fetchers.follow(replica)
 
-    def _host_existing(self, wanted: _Wanted) -> bool:
+    def _host_existing(self, wanted: _LocalPartition) -> bool:
         """Gives the partition its role if its log is here. Returns False if the log has to be created."""
         name = wanted.topic_partition
         replica = self._manager.find(*name)
@@ -297,7 +297,7 @@ class ReplicaPublisher:
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
 
-    def _host(self, wanted: _Wanted, partition_log: Log) -> None:
+    def _host(self, wanted: _LocalPartition, partition_log: Log) -> None:
         name = wanted.topic_partition
         state = Partition(name, wanted.topic_id, self._node_id)
         settings = self._settings_of(name.topic)
@@ -315,10 +315,10 @@ class ReplicaPublisher:
 
     # Creating.
 
-    async def _create(self, missing: list[_Wanted]) -> None:
+    async def _create(self, missing: list[_LocalPartition]) -> None:
         now_ms = self._clock.wall_ms()
-        jobs: list[tuple[_Wanted, LoadJob]] = []
-        turns = Slices(self._clock)
+        jobs: list[tuple[_LocalPartition, LoadJob]] = []
+        turns = TimeSlicer(self._clock)
         for wanted in missing:
             job = self._begin_create(wanted, now_ms)
             if job is not None:
@@ -327,7 +327,7 @@ class ReplicaPublisher:
         by_directory = grouped(jobs, lambda each: each[1].directory.path)
         await asyncio.gather(*(self._create_in(path, part) for path, part in by_directory.items()))
 
-    def _begin_create(self, wanted: _Wanted, now_ms: int) -> LoadJob | None:
+    def _begin_create(self, wanted: _LocalPartition, now_ms: int) -> LoadJob | None:
         name = wanted.topic_partition
         assigned = wanted.registration.directory(self._node_id)
         directory = None if assigned is None else self._directories.by_id(assigned)
@@ -358,7 +358,7 @@ class ReplicaPublisher:
             self._manager.set_offline(name, wanted.topic_id)
             return None
 
-    async def _create_in(self, path: str, jobs: list[tuple[_Wanted, LoadJob]]) -> None:
+    async def _create_in(self, path: str, jobs: list[tuple[_LocalPartition, LoadJob]]) -> None:
         in_turn = [(wanted, job) for wanted, job in jobs if job.writes_checkpoint]
         beside = [(wanted, job) for wanted, job in jobs if not job.writes_checkpoint]
         lanes = ((self._executor.lane(path), in_turn), (self._executor.lane(f"{path}:create", CREATE_THREADS), beside))
@@ -366,14 +366,14 @@ class ReplicaPublisher:
             *(self._create_batch(lane, batch) for lane, part in lanes for batch in slices(part, CREATED_AT_ONCE))
         )
 
-    async def _create_batch(self, lane: Executor, batch: Sequence[tuple[_Wanted, LoadJob]]) -> None:
+    async def _create_batch(self, lane: Executor, batch: Sequence[tuple[_LocalPartition, LoadJob]]) -> None:
         await lane.run(_run_all, [job for _, job in batch])
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for wanted, job in batch:
             self._created(wanted, job)
             await turns.pause()
 
-    def _created(self, wanted: _Wanted, job: LoadJob) -> None:
+    def _created(self, wanted: _LocalPartition, job: LoadJob) -> None:
         name = wanted.topic_partition
         if isinstance(job.failure, StorageError):
             self._manager.storage_failed(job.failure)
@@ -406,7 +406,7 @@ class ReplicaPublisher:
 
     async def _set_strays_aside(self) -> None:
         strays = [name for name in self._directories.logs if self._manager.find(*name) is None]
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for name in strays:
             log.warning("%s is no partition of this broker; its log is set aside", name)
             self._set_stray_aside(name)

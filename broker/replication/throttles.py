@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.environment.environment import Clock
-from broker.environment.samples import Samples
+from broker.environment.samples import WindowedSum
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage, ResourceType
 from broker.metadata.publishers import LoaderManifest
@@ -30,7 +30,7 @@ ALL: Final = None
 """Stands for all partitions of a topic."""
 
 
-class SampledRate(Samples):
+class SampledRate(WindowedSum):
     """Measures bytes a second over the last `samples` windows of `window_s` each. The time counts from the oldest
     sample in these windows, but as one window at least, so that the first bytes are not taken for a flood."""
 

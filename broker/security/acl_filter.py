@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator, Iterable, Mapping
 from operator import itemgetter
 from typing import Final, NamedTuple, TypeAlias
 
-from broker.environment.grouping import portions
+from broker.environment.time_slicing import portions
 from broker.metadata.image import Acl
 from protocol.acls import ANY, WILDCARD, PatternType
 from protocol.ids import Uuid

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping, Set
 from enum import IntEnum
 from typing import Final
 
-from broker.environment.grouping import portions, slices
+from broker.environment.time_slicing import portions, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import Acl, MetadataImage
 from broker.metadata.publishers import CHANGES_AT_ONCE, LoaderManifest, LongWork

@@ -18,7 +18,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
-from broker.environment.retry import Retry
+from broker.environment.retry import RetryBackoff
 from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, Unusable
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
@@ -84,7 +84,7 @@ class DeadLetters:
 
     async def _write(self, source: SharePartition, letters: deque[Letter]) -> None:
         what = f"the dead letter topic of share group {source.key.group_id!r}"
-        retry, counters = Retry(log, f"writing to {what}", first_s=0.1, longest_s=5.0), self._node.counters
+        retry, counters = RetryBackoff(log, f"writing to {what}", first_s=0.1, longest_s=5.0), self._node.counters
         while letters and source.failure is None:
             try:
                 count = await self._write_some(source, list(islice(letters, RECORDS_AT_ONCE)))

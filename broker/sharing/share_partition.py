@@ -17,7 +17,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from broker.coordinator.share_state.values import SharePartitionKey, StateResult
-from broker.replication.leader.reading import records_at
+from broker.replication.leader.fetch_reader import records_at
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS
 from broker.sharing import acquiring

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from broker.environment.importing import without_collection
+from broker.environment.gc_pause import without_collection
 
 
 def main() -> int:

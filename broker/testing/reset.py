@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from broker.controller.controller import Controller
-from broker.controller.view import Outcome
-from broker.controller.work import Steps
+from broker.controller.event_queue import Steps
+from broker.controller.view import ControllerResult
 from broker.metadata.image import ClusterImage, MetadataImage, ResourceType, TopicsImage
 from broker.metadata.image_records import VersionedRecord, image_records
 from broker.metadata.loader import MetadataLoader
@@ -55,7 +55,9 @@ class Resetting:
     def _append(self, appended: asyncio.Future[int]) -> Steps[None]:
         records = list(reset_records(self._first, self._controller.image))
         try:
-            appended.set_result((yield from self._controller.append(Outcome(records, None), REASON)) if records else -1)
+            appended.set_result(
+                (yield from self._controller.append(ControllerResult(records, None), REASON)) if records else -1
+            )
         except Exception as error:
             appended.set_exception(error)
 

@@ -147,13 +147,13 @@ class GatewayDoor:
         self._changing = asyncio.get_running_loop().create_task(self._start())
 
     async def _start(self) -> None:
-        from broker.environment.own_process import start_own_process  # slow to import, and few nodes need it
+        from broker.environment.child_process import start_child_process  # slow to import, and few nodes need it
 
         ours, theirs = socket.socketpair()
         with theirs:
             try:
                 self._process = await self._environment.executor.run(
-                    start_own_process, COMMAND, theirs, [bound.fileno() for bound in self._bound]
+                    start_child_process, COMMAND, theirs, [bound.fileno() for bound in self._bound]
                 )
             except OSError as error:
                 ours.close()

@@ -10,6 +10,6 @@
     findings.py        what comes of it; remedies.py, what to do
     reading.py         the file system of the host, for reading only
 
-What is legal after a crash and what is damage follows from what the next start does (storage/loading.py). The metadata
-log has a check of its own on top of this one, in fsck/metadata_checking.py. Kafka has no counterpart.
+What is legal after a crash and what is damage follows from what the next start does (storage/log_loader.py). The
+metadata log has a check of its own on top of this one, in fsck/metadata_checking.py. Kafka has no counterpart.
 """

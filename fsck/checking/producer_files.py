@@ -13,7 +13,7 @@ from protocol.errors import DecodeError
 from protocol.records.batch import RecordBatch
 from storage import transaction_index
 from storage.files import ReadableFiles
-from storage.offset_index import CorruptIndex
+from storage.offset_index import CorruptIndexError
 from storage.producer_snapshot import SUFFIX
 from storage.segment import TRANSACTION_INDEX, file_name
 
@@ -97,7 +97,7 @@ class ProducerFiles:
         if TRANSACTION_INDEX in segment.names and not is_scanned:
             try:
                 entries = transaction_index.decode(segment.base_offset, self._files.read_bytes(path))
-            except CorruptIndex as error:
+            except CorruptIndexError as error:
                 self._findings.add(Kind.REPAIR, path, f"{error}; the next start writes it again")
                 is_scanned = True
         problem = self._producers.compare_aborted(entries)

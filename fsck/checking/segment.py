@@ -13,7 +13,7 @@ from fsck.checking.layout import SegmentFiles
 from fsck.checking.remedies import COPY_ANEW, REMOVE
 from protocol.records.batch import RecordBatch
 from storage.files import ReadableFiles
-from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndex, OffsetIndex
+from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError, OffsetIndex
 from storage.segment import INDEX, LOG, TIME_INDEX
 from storage.time_index import TimeIndex
 
@@ -134,7 +134,7 @@ class SegmentCheck:
         if data is not None:
             try:
                 self._offsets = OffsetIndexCheck(OffsetIndex.decode(base_offset, data, self._size))
-            except CorruptIndex as error:
+            except CorruptIndexError as error:
                 self._tell_made_anew(INDEX, str(error))
         data = self._read(TIME_INDEX)
         if data is not None:
@@ -142,7 +142,7 @@ class SegmentCheck:
                 data = b""  # A power cut may leave zeros. They send a search to the beginning, as no entry does.
             try:
                 self._times = TimeIndexCheck(TimeIndex.decode(base_offset, data))
-            except CorruptIndex as error:
+            except CorruptIndexError as error:
                 self._tell_made_anew(TIME_INDEX, str(error))
 
     def _read(self, suffix: str) -> bytes | None:

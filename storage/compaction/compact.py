@@ -12,16 +12,16 @@ from itertools import chain
 from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from storage import transaction_index
+from storage.compaction.chunks import SegmentChunk, corrupt, read_chunks
 from storage.compaction.compiled_map import new_key_map
-from storage.compaction.grouping import group_segments
 from storage.compaction.job import CompactionJob, CompactionResult, CompactionStats, Replacement, SourceSegment
 from storage.compaction.output import CleanedSegment
-from storage.compaction.reading import Piece, corrupt, read_pieces
-from storage.compaction.retention import Retention, in_current_format
+from storage.compaction.record_filter import RecordFilter, in_current_format
+from storage.compaction.segment_groups import group_segments
 from storage.compaction.throttle import Throttle
-from storage.compaction.transactions import Transactions
+from storage.compaction.transactions import TransactionTracker
 from storage.files import Files
-from storage.offset_index import CorruptIndex
+from storage.offset_index import CorruptIndexError
 from storage.segment import LOG, TRANSACTION_INDEX, file_name
 from storage.transaction_index import AbortedTransaction
 
@@ -57,8 +57,8 @@ class _Pass:
         stats.map_utilization = self._keys.utilization
 
         segments = [segment for segment in self._job.segments if segment.base_offset < self._mapped_end_offset]
-        transactions = Transactions(self._aborted)
-        retention = Retention(self._job, self._keys, self._mapped_end_offset, transactions, stats)
+        transactions = TransactionTracker(self._aborted)
+        retention = RecordFilter(self._job, self._keys, self._mapped_end_offset, transactions, stats)
         for group in group_segments(self._files, self._job, segments):
             yield from self._clean(group, retention, transactions)
         stats.seconds = clock() - started
@@ -68,7 +68,7 @@ class _Pass:
 
     def _map_keys(self) -> Iterator[None]:
         first_dirty_offset = self._job.first_dirty_offset
-        transactions = Transactions(each for each in self._aborted if each.last_offset >= first_dirty_offset)
+        transactions = TransactionTracker(each for each in self._aborted if each.last_offset >= first_dirty_offset)
         for segment in self._job.segments:
             if segment.end_offset <= first_dirty_offset:
                 continue
@@ -79,7 +79,7 @@ class _Pass:
                 yield from self._throttle.spent(piece.at)
             self._mapped_end_offset = segment.end_offset
 
-    def _map_piece(self, piece: Piece, transactions: Transactions) -> bool:
+    def _map_piece(self, piece: SegmentChunk, transactions: TransactionTracker) -> bool:
         """Put the keys of a piece into the map. Returns whether it was full before the piece ended."""
         keys, first_dirty_offset = self._keys, self._job.first_dirty_offset
         while True:
@@ -101,7 +101,7 @@ class _Pass:
                 self._mapped_end_offset = batch.next_offset
             piece.at += batch.size
 
-    def _map_batch(self, batch: RecordBatch, transactions: Transactions) -> tuple[bool, int]:
+    def _map_batch(self, batch: RecordBatch, transactions: TransactionTracker) -> tuple[bool, int]:
         if batch.is_control:
             transactions.is_needless(batch)
             return False, 0
@@ -115,7 +115,7 @@ class _Pass:
     # the segments
 
     def _clean(
-        self, group: list[SourceSegment], retention: Retention, transactions: Transactions
+        self, group: list[SourceSegment], retention: RecordFilter, transactions: TransactionTracker
     ) -> Iterator[Replacement | None]:
         job, stats = self._job, self._stats
         target = CleanedSegment(
@@ -153,9 +153,9 @@ class _Pass:
     def _path(self, segment: SourceSegment, suffix: str) -> str:
         return f"{self._job.directory}/{file_name(segment.base_offset, suffix)}"
 
-    def _read(self, segment: SourceSegment) -> Iterator[Piece]:
+    def _read(self, segment: SourceSegment) -> Iterator[SegmentChunk]:
         path = self._path(segment, LOG)
-        return read_pieces(
+        return read_chunks(
             self._files.open(path), path, 0, segment.size, self._read_buffer, self._job.max_message_bytes
         )
 
@@ -165,5 +165,5 @@ class _Pass:
             return transaction_index.decode(segment.base_offset, self._files.read_bytes(path))
         except FileNotFoundError:
             return []
-        except CorruptIndex as error:
+        except CorruptIndexError as error:
             raise corrupt(path, 0, error) from None

@@ -9,7 +9,7 @@ from protocol.records.batch import HEADER_BYTES, RecordBatch
 from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
 from protocol.wire import Buffer
-from storage.compaction.key_map import ENTRY_BYTES, Filtered, KeyMap, Rules, zeros
+from storage.compaction.key_map import ENTRY_BYTES, FilterResult, FilterRules, KeyMap, zeros
 from storage.compaction.output import CleanedSegment
 
 _HEADER_BYTES: Final = 64
@@ -32,12 +32,12 @@ class CompiledKeyMap(KeyMap):
     def put_batches(self, piece: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
         return _native.map_batches(self._map, piece, position, first_offset, crc32c)
 
-    def filter_records(self, batch: RecordBatch, records: Buffer, rules: Rules) -> Filtered:
+    def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
         filtered = _native.filter_records(self._map, batch.buffer[:HEADER_BYTES], records, rules)
-        return super().filter_records(batch, records, rules) if filtered is None else Filtered(*filtered)
+        return super().filter_records(batch, records, rules) if filtered is None else FilterResult(*filtered)
 
     def filter_batches(
-        self, piece: memoryview, position: int, rules: Rules, last_offsets: Buffer, target: CleanedSegment
+        self, piece: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
         records_read = records_kept = without_key = 0
         while True:

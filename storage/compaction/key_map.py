@@ -37,7 +37,7 @@ _NO_HASH: Final = bytes(_HASH_BYTES)
 _OFFSET: Final = Struct("<q")
 
 
-class Rules(NamedTuple):
+class FilterRules(NamedTuple):
     """By what it is decided whether a record stays."""
 
     mapped_end_offset: int
@@ -47,7 +47,7 @@ class Rules(NamedTuple):
     """Until when the tombstones are to stay of a batch that has no delete horizon yet."""
 
 
-class Filtered(NamedTuple):
+class FilterResult(NamedTuple):
     """What became of the records of a batch."""
 
     kept: int
@@ -126,7 +126,7 @@ class KeyMap:
 
     # records stay or go
 
-    def filter_records(self, batch: RecordBatch, records: Buffer, rules: Rules) -> Filtered:
+    def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
         """Choose the records of a batch that stay. Raises DecodeError if they are malformed."""
         decoded = _decode(batch, records)
         horizon_ms = batch.delete_horizon_ms
@@ -143,11 +143,13 @@ class KeyMap:
             kept.append(record)
         sets_horizon = horizon_ms is None and not all(record.has_value for record in kept)
         if not kept or (len(kept) == len(decoded) and not sets_horizon):
-            return Filtered(len(kept), without_key, None)
-        return Filtered(len(kept), without_key, _new_batch(batch, kept, rules.new_horizon_ms if sets_horizon else None))
+            return FilterResult(len(kept), without_key, None)
+        return FilterResult(
+            len(kept), without_key, _new_batch(batch, kept, rules.new_horizon_ms if sets_horizon else None)
+        )
 
     def filter_batches(
-        self, piece: memoryview, position: int, rules: Rules, last_offsets: Buffer, target: CleanedSegment
+        self, piece: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
         """Copy what stays of as many plain batches of a piece as the loop can take, from the one at `position` on.
 
@@ -158,7 +160,7 @@ class KeyMap:
         return position, 0, 0, 0
 
 
-class _Seen(NamedTuple):
+class _DecodedRecord(NamedTuple):
     offset: int
     key: bytes | None
     has_value: bool
@@ -180,7 +182,7 @@ def zeros(size: int) -> mmap.mmap:
     return memory
 
 
-def _decode(batch: RecordBatch, records: Buffer) -> list[_Seen]:
+def _decode(batch: RecordBatch, records: Buffer) -> list[_DecodedRecord]:
     if batch.records_count < 0:
         raise DecodeError(f"a batch of {batch.records_count} records")
     view = memoryview(records)
@@ -194,7 +196,7 @@ def _decode(batch: RecordBatch, records: Buffer) -> list[_Seen]:
         _, rest = decode_varlong(view, body + 1)
         end = body + length
         seen.append(
-            _Seen(
+            _DecodedRecord(
                 batch.base_offset + offset_delta,
                 key,
                 value is not None,
@@ -213,7 +215,7 @@ def with_horizon(batch: RecordBatch, records: Buffer, horizon_ms: int) -> bytes:
     return _new_batch(batch, _decode(batch, records), horizon_ms)
 
 
-def _new_batch(batch: RecordBatch, records: list[_Seen], new_horizon_ms: int | None) -> bytes:
+def _new_batch(batch: RecordBatch, records: list[_DecodedRecord], new_horizon_ms: int | None) -> bytes:
     """Return a batch of some of the records. As Kafka writes it, its base timestamp is the delete horizon or, without
     one, the timestamp of the first record."""
     timestamps = [

@@ -14,7 +14,7 @@ from protocol.records.control import ControlRecordType, decode_control_key
 from storage.transaction_index import AbortedTransaction
 
 
-class Transactions:
+class TransactionTracker:
     def __init__(self, aborted: Iterable[AbortedTransaction]) -> None:
         """`aborted` are those that have an offset in the range of the walk, markers included."""
         self._coming = sorted(aborted, key=attrgetter("first_offset"), reverse=True)

@@ -31,7 +31,7 @@ MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, OUT_OF_ORDER, INVALID_RECORD = 10, 32, 45,
 GZIP, LZ4, ZSTD = 1, 3, 4
 
 _OF_PASSES = "what a pass of compaction may use: tests/unit/broker/replication/compaction/test_log_cleaner.py"
-_CHOICE = "nothing happens where it would without: tests/unit/broker/replication/compaction/test_choice.py"
+_CHOICE = "nothing happens where it would without: tests/unit/broker/replication/compaction/test_cleanable_range.py"
 NOT_SHOWN = {
     **{
         name: "needs a listener of TLS: tests/clients/test_tls.py, tests/unit/broker/node/test_node_security.py"

@@ -15,7 +15,7 @@ from broker.replication.replica import Replica
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.ids import TopicPartition, Uuid
 from storage.log import Log
-from storage.replacing import SegmentReplacement
+from storage.segment_replacement import SegmentReplacement
 from tests.simulation.check import Check, LogReader, replicas_of, running, whole_log
 from tests.simulation.check_tables import COMPACTED
 

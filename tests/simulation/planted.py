@@ -14,17 +14,17 @@ from unittest.mock import patch
 import broker.api.handlers.produce_append
 import broker.controller.alter_partition
 import broker.metadata.snapshots
-import broker.replication.follower.machine
-import broker.replication.leader.reading
+import broker.replication.follower.state_machine
+import broker.replication.leader.fetch_reader
 import raft.elections
 import storage.recovery
 from broker.controller.partition_change import PartitionChange
 from broker.metadata.raft_log import KafkaMetadataLog
-from broker.replication.leader.refused_batches import RefusedBatches
+from broker.replication.leader.rejected_batches import RejectedBatches
 from broker.replication.partition import Partition
 from raft.leader import Leader
 from raft.quorum_state import HIGHEST_SUPPORTED_VERSION, QuorumStateFile, encode
-from storage.flushing import FlushJob
+from storage.flush import FlushJob
 from storage.log import Log
 from storage.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from storage.producer_state import ProducerState
@@ -54,18 +54,18 @@ def _high_watermark_too_far() -> AbstractContextManager[Any]:
 
 def _no_truncation() -> AbstractContextManager[Any]:
     def cut(log: Any, epoch: int, end_offset: int) -> Any:
-        return broker.replication.follower.machine.Cut(log.log_end_offset)
+        return broker.replication.follower.state_machine.Cut(log.log_end_offset)
 
     @contextmanager
     def planted() -> Any:
-        with patch.object(broker.replication.follower.machine, "_cut", cut), _no_divergence():
+        with patch.object(broker.replication.follower.state_machine, "_cut", cut), _no_divergence():
             yield
 
     return planted()
 
 
 def _no_divergence() -> AbstractContextManager[Any]:
-    return patch.object(broker.replication.leader.reading, "_divergence", lambda replica, asked: None)
+    return patch.object(broker.replication.leader.fetch_reader, "_divergence", lambda replica, asked: None)
 
 
 def _reads_beyond_commit() -> AbstractContextManager[Any]:
@@ -134,7 +134,7 @@ def _commits_without_majority() -> AbstractContextManager[Any]:
 
 
 def _gaps_at_the_start() -> AbstractContextManager[Any]:
-    return patch.object(RefusedBatches, "check_first", lambda refused, replica, batch: None)
+    return patch.object(RejectedBatches, "check_first", lambda refused, replica, batch: None)
 
 
 def _flush_does_nothing() -> AbstractContextManager[Any]:

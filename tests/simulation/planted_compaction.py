@@ -11,10 +11,10 @@ import msgspec
 
 import broker.replication.compaction.log_cleaner
 import storage.compaction.compact
-from broker.replication.compaction.choice import LogFacts
+from broker.replication.compaction.cleanable_range import LogSummary
 from storage.compaction.output import CleanedSegment
-from storage.compaction.retention import Retention
-from storage.compaction.transactions import Transactions
+from storage.compaction.record_filter import RecordFilter
+from storage.compaction.transactions import TransactionTracker
 from storage.log import Log
 from tests.simulation.planting import POWER, Bug
 
@@ -25,15 +25,15 @@ CHANGES: Final = {"tables": 2, "producers": 0, "calm_s": 3.0, "keeps_deletions":
 def _undecided_compacted() -> AbstractContextManager[Any]:
     log_cleaner = broker.replication.compaction.log_cleaner
 
-    def facts(*arguments: Any, **values: Any) -> LogFacts:
-        return LogFacts(*arguments, **{**values, "last_stable_offset": values["log_end_offset"]})
+    def facts(*arguments: Any, **values: Any) -> LogSummary:
+        return LogSummary(*arguments, **{**values, "last_stable_offset": values["log_end_offset"]})
 
     def limit(log: Log) -> int:
         return min(log.recovery_point, log.active.base_offset)
 
     @contextmanager
     def planted() -> Iterator[None]:
-        with patch.object(log_cleaner, "LogFacts", facts), patch.object(log_cleaner, "_limit", limit):
+        with patch.object(log_cleaner, "LogSummary", facts), patch.object(log_cleaner, "_limit", limit):
             yield
 
     return planted()
@@ -44,8 +44,8 @@ def _aborted_records_win() -> AbstractContextManager[Any]:
     one_pass = storage.compaction.compact._Pass
     right = one_pass._map_batch
 
-    def wrong(self: Any, batch: Any, transactions: Transactions) -> Any:
-        with patch.object(Transactions, "is_aborted", lambda *_: False):
+    def wrong(self: Any, batch: Any, transactions: TransactionTracker) -> Any:
+        with patch.object(TransactionTracker, "is_aborted", lambda *_: False):
             return right(self, batch, transactions)
 
     return patch.object(one_pass, "_map_batch", wrong)
@@ -53,16 +53,16 @@ def _aborted_records_win() -> AbstractContextManager[Any]:
 
 def _aborts_forgotten() -> AbstractContextManager[Any]:
     """Aborted records stay, but the index that tells readers to skip them does not name them any more."""
-    is_aborted, finish = Transactions.is_aborted, CleanedSegment.finish
+    is_aborted, finish = TransactionTracker.is_aborted, CleanedSegment.finish
 
-    def is_never_aborted(self: Transactions, batch: Any) -> bool:
+    def is_never_aborted(self: TransactionTracker, batch: Any) -> bool:
         is_aborted(self, batch)
         return False
 
     @contextmanager
     def planted() -> Iterator[None]:
         with (
-            patch.object(Transactions, "is_aborted", is_never_aborted),
+            patch.object(TransactionTracker, "is_aborted", is_never_aborted),
             patch.object(CleanedSegment, "finish", lambda self, aborted, modified_ms: finish(self, [], modified_ms)),
         ):
             yield
@@ -81,12 +81,12 @@ def _replacements_not_synced() -> AbstractContextManager[Any]:
 
 
 def _deletions_go_at_once() -> AbstractContextManager[Any]:
-    right = Retention.__init__
+    right = RecordFilter.__init__
 
     def wrong(self: Any, job: Any, *arguments: Any) -> None:
         right(self, msgspec.structs.replace(job, delete_retention_ms=0), *arguments)
 
-    return patch.object(Retention, "__init__", wrong)
+    return patch.object(RecordFilter, "__init__", wrong)
 
 
 COMPACTION_BUGS: Final = (

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from typing import Any, Final
 from unittest.mock import patch
 
-from broker.coordinator.share_state.pruning import Pruning
+from broker.coordinator.share_state.log_pruner import LogPruner
 from broker.coordinator.share_state.share_shard import ShareShard
 from broker.coordinator.share_state.stored_state import StoredStates
 from broker.coordinator.share_state.values import StateBatch, Write
@@ -60,7 +60,7 @@ def _updates_forgotten() -> AbstractContextManager[Any]:
 
 
 def _snapshots_pruned() -> AbstractContextManager[Any]:
-    return patch.object(Pruning, "_oldest_needed", lambda pruning: pruning.end_offset)
+    return patch.object(LogPruner, "_oldest_needed", lambda pruning: pruning.end_offset)
 
 
 def _deposed_leaders_write() -> AbstractContextManager[Any]:

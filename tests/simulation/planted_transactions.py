@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import broker.coordinator.transactions.decisions
 from broker.coordinator.groups.offsets import OffsetStore
-from broker.coordinator.runtime.commit_waits import CommitWaits
+from broker.coordinator.runtime.commit_waits import CommitTracker
 from broker.coordinator.transactions.transaction import with_new_epoch
 from protocol.errors import ErrorCode
 from storage.log import Log
@@ -24,7 +24,7 @@ WITH_COPIES: Final = {**CHANGES, "transactors": 0, "producers": 1, "think_s": 0.
 
 
 def _coordinators_do_not_wait() -> AbstractContextManager[Any]:
-    return patch.object(CommitWaits, "when_committed", lambda waits, offset, finish: finish(ErrorCode.NONE))
+    return patch.object(CommitTracker, "when_committed", lambda waits, offset, finish: finish(ErrorCode.NONE))
 
 
 def _zombies_not_fenced() -> AbstractContextManager[Any]:

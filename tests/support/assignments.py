@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from broker.coordinator.groups.consumer.assignors.assignment import MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
-from broker.environment.grouping import grouped
+from broker.environment.time_slicing import grouped
 from protocol.ids import Uuid
 
 COUNTS: Final = (0, 1, 2, 3, 7, 16)

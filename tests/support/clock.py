@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from broker.environment.grouping import SLICE_S
+from broker.environment.time_slicing import SLICE_S
 
 
 class ManualClock:

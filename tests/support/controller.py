@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from broker.controller.config_rules import ConfigRulesOfNode
-from broker.controller.view import ConfigRules, Settings, View
+from broker.controller.config_rules import NodeConfigRules
+from broker.controller.view import ConfigRules, ControllerSettings, ControllerView
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import VersionedRecord
@@ -67,7 +67,7 @@ class SeededRandom:
 def rules(properties: Mapping[str, str] | None = None) -> ConfigRules:
     """Returns the rules of a node with these settings in its file."""
     overrides = [f"{key}={value}" for key, value in (properties or {}).items()]
-    return ConfigRulesOfNode(load_node_config(overrides=overrides).config)
+    return NodeConfigRules(load_node_config(overrides=overrides).config)
 
 
 def broker_record(
@@ -169,9 +169,11 @@ def cluster(*brokers: int) -> list[VersionedRecord]:
 def view_of(
     *records: VersionedRecord,
     properties: Mapping[str, str] | None = None,
-    settings: Settings | None = None,
-) -> View:
-    return View(image_of(*records), rules(properties), settings or Settings(node_id=1, cluster_id=CLUSTER_ID))
+    settings: ControllerSettings | None = None,
+) -> ControllerView:
+    return ControllerView(
+        image_of(*records), rules(properties), settings or ControllerSettings(node_id=1, cluster_id=CLUSTER_ID)
+    )
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
 """Makes a migration final, on a cluster that runs: its nodes may then write what old brokers cannot read.
 
 The features that were held back get the levels of a new cluster. Nodes put their meta.properties in place of the old
-ones by themselves (broker/node/kept_identity.py).
+ones by themselves (broker/node/migrated_identity.py).
 """
 
 from __future__ import annotations

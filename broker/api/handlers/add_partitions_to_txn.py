@@ -8,7 +8,7 @@ exist spoils its transaction's part of the request. Counterpart: KafkaApis.handl
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from broker.coordinator.transactions.partition_requests import BATCH_VERSION
 from protocol.acls import Operation, ResourceType
 from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse

@@ -17,10 +17,10 @@ from typing import Any, Final, Protocol, TypeAlias, TypeVar
 from msgspec.structs import replace
 
 from broker.api.handlers.context import AnyContext, HandlerResult, RequestContext
-from broker.controller.config_rules import ConfigRulesOfNode
+from broker.controller.config_rules import NodeConfigRules
 from broker.controller.configs import operate
 from broker.environment.deferred import then
-from broker.environment.grouping import done, result_of
+from broker.environment.time_slicing import done, result_of
 from broker.metadata.image import ConfigResource, ResourceType
 from config.broker_changes import is_of_stores, usable
 from config.definition import ConfigError
@@ -195,7 +195,7 @@ def altered_settings(stored: Mapping[str, str], changes: Sequence[tuple[str, int
     """Returns a broker's settings after incremental changes, each of which is (name, operation, value)."""
     settings = dict(stored)
     for name, operation, value in changes:
-        new = operate(ConfigRulesOfNode, ResourceType.BROKER, name, operation, value, settings.get(name))
+        new = operate(NodeConfigRules, ResourceType.BROKER, name, operation, value, settings.get(name))
         if new is None:
             settings.pop(name, None)
         else:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.answers import in_portions, mapped
+from broker.coordinator.runtime.results import in_portions, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse

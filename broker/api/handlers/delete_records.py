@@ -14,7 +14,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.deferred import then
-from broker.environment.grouping import grouped
+from broker.environment.time_slicing import grouped
 from broker.replication.leader.delayed import DelayedProduce
 from broker.replication.replica import Replica
 from protocol.acls import Operation, ResourceType

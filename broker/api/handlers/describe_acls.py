@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from broker.api.handlers.acls import check_filter
 from broker.api.handlers.context import AnyContext, HandlerResult
-from broker.environment.grouping import grouped, portions
+from broker.environment.time_slicing import grouped, portions
 from broker.metadata.encoded import THINGS_AT_ONCE, EncodedResponse, answered_in_parts
 from broker.metadata.image import Acl
 from broker.security.acl_filter import AclFilter, Entry

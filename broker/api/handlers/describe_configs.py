@@ -11,7 +11,7 @@ from __future__ import annotations
 from broker.api.handlers import broker_loggers
 from broker.api.handlers.config_changes import check_own_id
 from broker.api.handlers.context import AnyContext, HandlerResult
-from broker.environment.grouping import slices
+from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.security.needs import owner_of_config

@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.runtime.answers import Answer, in_portions, mapped
+from broker.coordinator.runtime.results import Answer, in_portions, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.environment.grouping import Slices
+from broker.environment.time_slicing import TimeSlicer
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -32,7 +32,7 @@ CORDONED_VERSION: Final = 5
 
 async def handle(request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
     replicas, version = context.node.replicas, context.api_version
-    asked, turns = _asked(request), Slices(context.node.clock)
+    asked, turns = _asked(request), TimeSlicer(context.node.clock)
     results: dict[str, Result] = {}
     for path, directory in replicas.directories.directories.items():
         results[path] = await _result(directory, replicas, asked, turns)
@@ -59,7 +59,7 @@ def _asked(request: DescribeLogDirsRequest) -> IsAsked:
     return lambda topic_partition: topic_partition in named
 
 
-async def _result(directory: LogDirectory, replicas: ReplicaManager, is_asked: IsAsked, turns: Slices) -> Result:
+async def _result(directory: LogDirectory, replicas: ReplicaManager, is_asked: IsAsked, turns: TimeSlicer) -> Result:
     if not directory.is_online:
         return Result(log_dir=directory.path, error_code=ErrorCode.KAFKA_STORAGE_ERROR)
     topics: dict[str, Topic] = {}

@@ -14,7 +14,7 @@ from typing import Final
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
 from broker.coordinator.share_state.values import NO_COUNT, NO_START_OFFSET, SharePartitionKey, StateResult, refusal
-from broker.environment.grouping import slices
+from broker.environment.time_slicing import slices
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition

@@ -6,7 +6,7 @@ Of the topics, those are told that the sender may describe. Counterpart: KafkaAp
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, gathered, mapped
+from broker.coordinator.runtime.results import Answer, gathered, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse

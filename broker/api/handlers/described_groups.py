@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeVar
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.answers import Answer, in_portions, mapped
+from broker.coordinator.runtime.results import Answer, in_portions, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.schema import Message

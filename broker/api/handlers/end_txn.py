@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.transaction_requests import error_for
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse

@@ -15,10 +15,10 @@ from typing import Any, Final
 from broker.api.handlers.context import ControllerContext
 from broker.api.handlers.errors import error_response
 from broker.cluster.channel import FORWARDABLE
-from broker.cluster.envelope import Forwarded, is_of_follower, response_data, unwrap
+from broker.cluster.envelope import ForwardedRequest, is_of_follower, response_data, unwrap
 from broker.environment.deferred import all_done
 from broker.environment.environment import Clock
-from broker.environment.grouping import result_of
+from broker.environment.time_slicing import result_of
 from broker.security.quotas.node_quotas import PERCENT
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
@@ -47,7 +47,7 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
     return asyncio.get_running_loop().create_task(_answer(forwarded, answered, throttle_ms, clock))
 
 
-def _refusal(forwarded: Forwarded, context: ControllerContext) -> Message | None:
+def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
     """Returns the answer to those who may not ask for tokens. Brokers say so as well, but the controller decides."""
     if forwarded.request.SPEC.key not in OF_TOKENS:
         return None
@@ -64,14 +64,14 @@ def _answered(response: Message) -> asyncio.Future[Message]:
 
 
 async def _answer(
-    forwarded: Forwarded, answered: asyncio.Future[Message], throttle_ms: int, clock: Clock
+    forwarded: ForwardedRequest, answered: asyncio.Future[Message], throttle_ms: int, clock: Clock
 ) -> EnvelopeResponse:
     await all_done([answered])
     return await result_of(_response(forwarded, answered, throttle_ms), clock)
 
 
 def _response(
-    forwarded: Forwarded, done: asyncio.Future[Any], throttle_ms: int
+    forwarded: ForwardedRequest, done: asyncio.Future[Any], throttle_ms: int
 ) -> Generator[None, None, EnvelopeResponse]:
     error = done.exception()
     if error is None:

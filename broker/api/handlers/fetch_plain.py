@@ -17,8 +17,8 @@ from broker.api.handlers.context import RequestContext
 from broker.environment.file_range import FileRange
 from broker.network.server.outcome import Frame, Parts
 from broker.replication.leader.delayed import DelayedFetch
-from broker.replication.leader.reading import COPIED_BYTES_MAX, READ_COMMITTED
-from broker.replication.leader.sessions import FINAL_EPOCH, NO_SESSION, FetchSession
+from broker.replication.leader.fetch_reader import COPIED_BYTES_MAX, READ_COMMITTED
+from broker.replication.leader.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchSession
 from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
 from protocol.acls import Operation

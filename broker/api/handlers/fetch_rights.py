@@ -6,8 +6,8 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from broker.api.handlers.context import RequestContext
-from broker.replication.leader.reading import failed
-from broker.replication.leader.sessions import Answers, FetchContext, FetchPartition
+from broker.replication.leader.fetch_reader import failed
+from broker.replication.leader.fetch_sessions import Answers, FetchContext, FetchPartition
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 

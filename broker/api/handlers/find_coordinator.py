@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, Protocol
 from broker.api.handlers.cluster_view import endpoint
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.coordinator.share_state.values import SharePartitionKey
-from broker.environment.grouping import done, result_of
+from broker.environment.time_slicing import done, result_of
 from broker.security.needs import REFUSALS
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC

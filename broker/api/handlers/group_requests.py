@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.java_address import java_address
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-def client_of(context: RequestContext) -> Client:
+def client_of(context: RequestContext) -> ClientInfo:
     """Returns who asks. DescribeGroups shows the address as Java prints it, and the log keeps it so."""
-    return Client(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
+    return ClientInfo(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
 
 
 def share_requests(context: RequestContext) -> ShareRequests:

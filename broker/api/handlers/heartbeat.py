@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 
 

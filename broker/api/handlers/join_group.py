@@ -9,7 +9,7 @@ from typing import Any
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 

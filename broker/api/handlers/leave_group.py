@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 
 BATCH_VERSION: Final = 3

@@ -5,7 +5,7 @@ Whoever may not describe the cluster sees only the groups that they may describe
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 

@@ -24,7 +24,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.environment.grouping import slices
+from broker.environment.time_slicing import slices
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS
 from protocol.acls import Operation, ResourceType

@@ -7,7 +7,7 @@ Counterpart: KafkaApis.handleListTransactionsRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from broker.coordinator.transactions.listing import ListFilter, states_of
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode

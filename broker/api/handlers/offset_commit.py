@@ -14,7 +14,7 @@ from broker.api.handlers.committed_topics import merged, sort_out
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.offset_errors import commit_error
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 TOPIC_ID_VERSION: Final = 10

@@ -6,7 +6,7 @@ Counterpart: KafkaApis.handleOffsetDeleteRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse

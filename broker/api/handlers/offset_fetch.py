@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.offset_errors import fetch_group_error
-from broker.coordinator.runtime.answers import Answer, gathered, mapped
-from broker.environment.grouping import slices
+from broker.coordinator.runtime.results import Answer, gathered, mapped
+from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import TopicsImage
 from protocol.acls import Operation, ResourceType

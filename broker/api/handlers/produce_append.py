@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from broker.replication.directories.slow_writes import Written
+from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import OffsetQueue
 from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import ACKS_ALL, Replica
@@ -105,7 +105,7 @@ class PartitionAppend:
 
     # Appending.
 
-    def append(self, batch: ValidatedAppend, acks: int, now_ms: int) -> asyncio.Future[Written] | None:
+    def append(self, batch: ValidatedAppend, acks: int, now_ms: int) -> asyncio.Future[AppendResult] | None:
         """Appends the batch. Where the log directory is slow the append is put off, and a future of it returned."""
         try:
             info = self.replica.append_in_turn(batch, acks, now_ms, guard=self.guard)

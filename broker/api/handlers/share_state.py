@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.answers import answer_of
+from broker.coordinator.runtime.results import answer_of
 from broker.coordinator.share_state.messages import calls_in, response_of
 from broker.coordinator.share_state.values import SharePartitionKey, StateResult
 from broker.environment.deferred import Deferred

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, with_offsets_topic
-from broker.coordinator.groups.streams.heartbeats import Heard
+from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode, some_of
 from broker.coordinator.groups.streams.topology import check_names, topics_named
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
@@ -38,14 +38,14 @@ def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> Ha
     return with_offsets_topic(context, heartbeat)
 
 
-def _respond(heard: Heard, context: RequestContext) -> StreamsGroupHeartbeatResponse:
+def _respond(heard: HeartbeatResult, context: RequestContext) -> StreamsGroupHeartbeatResponse:
     for status in heard.response.status or ():
         if status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
             status.status_detail += _create(heard, context)
     return heard.response
 
 
-def _create(heard: Heard, context: RequestContext) -> str:
+def _create(heard: HeartbeatResult, context: RequestContext) -> str:
     """Asks for the missing topics. Returns the end of the status if that is refused, or has failed lately."""
     if not context.allows(Operation.CREATE, ResourceType.CLUSTER, log=False):
         refused = context.refused(Operation.CREATE, ResourceType.TOPIC, heard.to_create, lambda topic: topic.name)

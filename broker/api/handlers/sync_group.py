@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from broker.api.handlers.committed_topics import merged, sort_out
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.offset_errors import txn_commit_error
-from broker.coordinator.runtime.answers import Answer, mapped
+from broker.coordinator.runtime.results import Answer, mapped
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse

@@ -6,7 +6,7 @@ Counterpart: KafkaApis.handleWriteTxnMarkersRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
 

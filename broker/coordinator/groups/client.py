@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 
-class Client(NamedTuple):
+class ClientInfo(NamedTuple):
     client_id: str
     client_host: str
     """The address as Java shows it, with a slash in front."""

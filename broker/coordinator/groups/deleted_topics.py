@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Final
 
 from broker.coordinator.groups.offset_records import offset_tombstone
-from broker.coordinator.groups.offsets import OffsetPlace, OffsetStore, is_same_topic
+from broker.coordinator.groups.offsets import OffsetKey, OffsetStore, is_same_topic
 from broker.coordinator.runtime.shard import ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
@@ -76,7 +76,7 @@ class _Removal:
         sweep = Sweep(self._timers, self._key, self._gone(found), self._tombstones, on_end)
         self._timers.schedule(self._key, delay_ms, sweep.go_on)
 
-    def _gone(self, found: list[str]) -> Iterator[OffsetPlace | None]:
+    def _gone(self, found: list[str]) -> Iterator[OffsetKey | None]:
         """Yields where offsets are to be removed. The groups that have some go to `found`."""
         for group_id in chain(_popped(self._again), self._unseen):
             yield None
@@ -88,7 +88,7 @@ class _Removal:
                     found.append(group_id)
                 yield place
 
-    def _are_gone(self, place: OffsetPlace) -> set[bool]:
+    def _are_gone(self, place: OffsetKey) -> set[bool]:
         """Says of all offsets at a place, committed and pending, whether they are of a deleted topic."""
         return {
             offset.record_offset < self._end_offset
@@ -96,7 +96,7 @@ class _Removal:
             for offset in self._store.all_of(*place)
         }
 
-    def _tombstones(self, place: OffsetPlace) -> Sequence[CoordinatorRecord]:
+    def _tombstones(self, place: OffsetKey) -> Sequence[CoordinatorRecord]:
         return (offset_tombstone(*place),) if self._are_gone(place) == {True} else ()
 
 

@@ -18,9 +18,9 @@ from typing import Final
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Group, Groups
 from broker.coordinator.groups.offset_records import offset_tombstone
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetPlace, OffsetStore
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 EXPIRY_KEY: Final = ("expire-group-metadata",)
 
 
-class Expiry:
+class OffsetExpiry:
     def __init__(
         self,
         topic_partition: TopicPartition,
@@ -53,7 +53,7 @@ class Expiry:
 
     # ---- offsets
 
-    def _remove_offsets(self, now_ms: int) -> Outcome[None]:
+    def _remove_offsets(self, now_ms: int) -> CoordinatorResult[None]:
         def on_end(error: ErrorCode, count: int) -> None:
             self._counters.expired_offsets += count
             if count:
@@ -71,7 +71,7 @@ class Expiry:
             on_end,
         ).go_on(now_ms)
 
-    def _expired_offsets(self, now_ms: int) -> Iterator[OffsetPlace | None]:
+    def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
         """Looks at all offsets. The store may change in between."""
         by_group = self._store.committed.by_group
         for group_id in list(by_group):
@@ -85,9 +85,9 @@ class Expiry:
                 for partition in list(partitions):
                     offset = partitions.get(partition)
                     has_expired = offset is not None and self._has_expired(group, offset, now_ms)
-                    yield OffsetPlace(group_id, topic, partition) if has_expired else None
+                    yield OffsetKey(group_id, topic, partition) if has_expired else None
 
-    def _tombstones_if_expired(self, place: OffsetPlace, now_ms: int) -> Sequence[CoordinatorRecord]:
+    def _tombstones_if_expired(self, place: OffsetKey, now_ms: int) -> Sequence[CoordinatorRecord]:
         offset = self._store.committed.get(*place)
         group = self._groups.get(place.group_id)
         if offset is None or _is_wanted(group, place.topic) or not self._has_expired(group, offset, now_ms):
@@ -104,7 +104,7 @@ class Expiry:
 
     # ---- groups
 
-    def _remove_groups(self, now_ms: int) -> Outcome[None]:
+    def _remove_groups(self, now_ms: int) -> CoordinatorResult[None]:
         def on_end(error: ErrorCode, count: int) -> None:
             if count:
                 logger.info("%s: %d groups without members and offsets are removed", self._topic_partition, count)

@@ -1,6 +1,6 @@
 """What groups of every kind have in common, and all the groups of one shard.
 
-A kind of group has a folder of its own beside this file. Its `GroupsOfKind` keeps its groups and replays their records;
+A kind of group has a folder of its own beside this file. Its `GroupManager` keeps its groups and replays their records;
 `GroupShard` lists the kinds. Whatever is not of one kind (offsets, listings, expiry) knows a group only as `Group`.
 Counterpart: Group.
 """
@@ -22,7 +22,7 @@ MEMBER_EPOCH_VERSION: Final = 9
 STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 
 
-class GroupKind(Enum):
+class GroupType(Enum):
     """The kinds under the names that ListGroups has for them."""
 
     CLASSIC = "classic"
@@ -47,7 +47,7 @@ class Group(Protocol):
     def group_id(self) -> str: ...
 
     @property
-    def kind(self) -> GroupKind: ...
+    def kind(self) -> GroupType: ...
 
     @property
     def protocol_type(self) -> str | None: ...
@@ -96,7 +96,7 @@ class Group(Protocol):
         ...
 
 
-class GroupsOfKind(Protocol):
+class GroupManager(Protocol):
     """The groups of one kind (or of a few that are alike) in a shard, and what only that kind does."""
 
     @property
@@ -125,11 +125,11 @@ class GroupsOfKind(Protocol):
     def hard_state(self) -> object: ...
 
 
-K = TypeVar("K", bound=GroupsOfKind)
+K = TypeVar("K", bound=GroupManager)
 G = TypeVar("G", bound=Group)
 
 
-class OnDemand(Generic[K, G]):
+class LazyGroupManager(Generic[K, G]):
     """Stands for a kind of group that few clusters have. Its code is loaded with its first record or request."""
 
     def __init__(self, record_types: frozenset[int], make: Callable[[], K]) -> None:
@@ -162,10 +162,10 @@ class Groups:
     """All groups of a shard. An id belongs to one kind at a time."""
 
     def __init__(self) -> None:
-        self.kinds: tuple[GroupsOfKind, ...] = ()
-        self._kind_of_record: dict[int, GroupsOfKind] = {}
+        self.kinds: tuple[GroupManager, ...] = ()
+        self._kind_of_record: dict[int, GroupManager] = {}
 
-    def set_kinds(self, *kinds: GroupsOfKind) -> None:
+    def set_kinds(self, *kinds: GroupManager) -> None:
         self.kinds = kinds
         self._kind_of_record = {record_type: kind for kind in kinds for record_type in kind.record_types}
 

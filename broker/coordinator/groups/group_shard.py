@@ -17,14 +17,14 @@ from broker.coordinator.groups.classic.classic_groups import ClassicGroups
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.deleted_topics import DeletedTopics
-from broker.coordinator.groups.expiry import Expiry
-from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, GroupKind, Groups, OnDemand
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.expiry import OffsetExpiry
+from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, GroupType, LazyGroupManager
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetStore
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.coordinator.group import (
     LegacyOffsetCommitKey,
     LegacyOffsetCommitValue,
@@ -66,7 +66,7 @@ class GroupShard:
         timers: ShardTimers,
         new_id: Callable[[], str],
         counters: GroupCounters,
-        topics: Topics,
+        topics: TopicMetadataCache,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -84,14 +84,16 @@ class GroupShard:
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
         self.consumer = ConsumerGroups(self.groups, self.classic.unsettled, topics, settings, timers, new_id, counters)
-        self.streams: OnDemand[StreamsGroups, StreamsGroup] = OnDemand(STREAMS_RECORD_TYPES, streams_groups)
+        self.streams: LazyGroupManager[StreamsGroups, StreamsGroup] = LazyGroupManager(
+            STREAMS_RECORD_TYPES, streams_groups
+        )
         self.share = ShareGroups(self.groups, topics, settings, timers, counters)
         self.groups.set_kinds(self.classic, self.consumer, self.streams, self.share)
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
         self.offsets = OffsetRequests(self.groups, self.store, self.classic.rebalances.on_commit, settings, counters)
-        self._expiry = Expiry(topic_partition, self.groups, self.store, settings, timers, counters)
+        self._expiry = OffsetExpiry(topic_partition, self.groups, self.store, settings, timers, counters)
         self._deleted_topics = DeletedTopics(topic_partition, self.store, timers)
 
     # ---- replay
@@ -134,7 +136,7 @@ class GroupShard:
             )
         assert isinstance(value, OffsetCommitValue)
         group = self.groups.get(group_id)
-        if group is None or group.kind is GroupKind.CLASSIC:
+        if group is None or group.kind is GroupType.CLASSIC:
             self.classic.replay_simple(group_id)
         committed = OffsetAndMetadata.of_record(offset, value)
         if producer_id == NO_PRODUCER_ID:
@@ -198,7 +200,7 @@ class GroupShard:
 
     def list_groups(
         self, ids: Iterable[str], states: Sequence[str], types: Sequence[str]
-    ) -> Outcome[list[ListGroupsResponse.ListedGroup]]:
+    ) -> CoordinatorResult[list[ListGroupsResponse.ListedGroup]]:
         """Lists those of the groups that pass both filters. Filters are case-insensitive; an empty one lets all
         pass."""
         wanted_states = {state.lower().strip().replace("not_ready", "notready") for state in states}
@@ -208,7 +210,7 @@ class GroupShard:
             has_state = not states or group.state_name.lower() in wanted_states
             return has_state and (not types or group.kind.value in wanted_types)
 
-        return Outcome(
+        return CoordinatorResult(
             [
                 ListGroupsResponse.ListedGroup(
                     group_id=group.group_id,
@@ -223,9 +225,9 @@ class GroupShard:
 
     def describe(
         self, group_ids: Iterable[str], api_version: int
-    ) -> Outcome[list[DescribeGroupsResponse.DescribedGroup]]:
+    ) -> CoordinatorResult[list[DescribeGroupsResponse.DescribedGroup]]:
         described = [self._describe(group_id, api_version) for group_id in group_ids]
-        return Outcome(described, saw=tuple(group.group_id for group in described))
+        return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
 
     def _describe(self, group_id: str, api_version: int) -> DescribeGroupsResponse.DescribedGroup:
         group = self.groups.get(group_id)
@@ -239,7 +241,9 @@ class GroupShard:
             described.error_message = f"Group {group_id} {what}."
         return described
 
-    def delete_groups(self, group_ids: Sequence[str]) -> Outcome[list[DeleteGroupsResponse.DeletableGroupResult]]:
+    def delete_groups(
+        self, group_ids: Sequence[str]
+    ) -> CoordinatorResult[list[DeleteGroupsResponse.DeletableGroupResult]]:
         results = []
         records: list[CoordinatorRecord] = []
         for group_id in group_ids:
@@ -256,4 +260,4 @@ class GroupShard:
                 records += [*tombstones, *deletion]
                 logger.info("group %s is deleted, with %d offsets", group_id, len(tombstones))
             results.append(DeleteGroupsResponse.DeletableGroupResult(group_id=group_id, error_code=error))
-        return Outcome(results, records, saw=tuple(group_ids))
+        return CoordinatorResult(results, records, saw=tuple(group_ids))

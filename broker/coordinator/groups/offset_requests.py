@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups, MemberIdentity
 from broker.coordinator.groups.offset_records import offset_record, offset_tombstone
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_same_topic
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
@@ -46,7 +46,9 @@ class OffsetRequests:
 
     # ---- OffsetCommit
 
-    def commit(self, client: Client, request: OffsetCommitRequest, now_ms: int) -> Outcome[OffsetCommitResponse]:
+    def commit(
+        self, client: ClientInfo, request: OffsetCommitRequest, now_ms: int
+    ) -> CoordinatorResult[OffsetCommitResponse]:
         self._check_commit(client, request)
         retention_ms = request.retention_time_ms
         expiry_ms = NO_EXPIRY if retention_ms == DEFAULT_RETENTION_TIME else now_ms + retention_ms
@@ -67,7 +69,7 @@ class OffsetRequests:
                 )
             )
         self._counters.offset_commits += len(records)
-        return Outcome(OffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
+        return CoordinatorResult(OffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
 
     def _record(
         self,
@@ -89,7 +91,7 @@ class OffsetRequests:
         records.append(offset_record(group_id, topic, partition.partition_index, offset))
         return ErrorCode.NONE
 
-    def _check_commit(self, client: Client, request: OffsetCommitRequest) -> None:
+    def _check_commit(self, client: ClientInfo, request: OffsetCommitRequest) -> None:
         """Checks whether the sender may commit. Who is no member may do so where the group has none."""
         member = MemberIdentity(request.member_id, request.group_instance_id, request.generation_id_or_member_epoch)
         group = self._groups.get(request.group_id)
@@ -102,7 +104,9 @@ class OffsetRequests:
 
     # ---- TxnOffsetCommit
 
-    def commit_in_transaction(self, request: TxnOffsetCommitRequest, now_ms: int) -> Outcome[TxnOffsetCommitResponse]:
+    def commit_in_transaction(
+        self, request: TxnOffsetCommitRequest, now_ms: int
+    ) -> CoordinatorResult[TxnOffsetCommitResponse]:
         """The records belong to the request's producer. They count once its transaction is committed."""
         self._check_commit_in_transaction(request)
         records: list[CoordinatorRecord] = []
@@ -122,7 +126,7 @@ class OffsetRequests:
                 )
             )
         self._counters.offset_commits += len(records)
-        return Outcome(TxnOffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
+        return CoordinatorResult(TxnOffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
 
     def _check_commit_in_transaction(self, request: TxnOffsetCommitRequest) -> None:
         member = MemberIdentity(request.member_id, request.group_instance_id, request.generation_id_or_member_epoch)
@@ -136,7 +140,7 @@ class OffsetRequests:
 
     def fetch(
         self, request: OffsetFetchRequest.OffsetFetchRequestGroup, require_stable: bool
-    ) -> Outcome[OffsetFetchResponse.OffsetFetchResponseGroup]:
+    ) -> CoordinatorResult[OffsetFetchResponse.OffsetFetchResponseGroup]:
         """Fetches the offsets of the given topics, or all of the group if the topics are null."""
         group_id = request.group_id
         group = self._groups.get(group_id)
@@ -157,11 +161,11 @@ class OffsetRequests:
                 for topic in request.topics
             ]
         response = OffsetFetchResponse.OffsetFetchResponseGroup(group_id=group_id, topics=topics)
-        return Outcome(response, saw=(group_id,))
+        return CoordinatorResult(response, saw=(group_id,))
 
     # ---- OffsetDelete
 
-    def delete(self, request: OffsetDeleteRequest) -> Outcome[OffsetDeleteResponse]:
+    def delete(self, request: OffsetDeleteRequest) -> CoordinatorResult[OffsetDeleteResponse]:
         group_id = request.group_id
         group = self._groups.get(group_id)
         if group is None:
@@ -182,7 +186,7 @@ class OffsetRequests:
                     records.append(offset_tombstone(group_id, topic.name, index))
             topics.append(OffsetDeleteResponse.OffsetDeleteResponseTopic(name=topic.name, partitions=partitions))
         self._counters.offset_deletions += len(records)
-        return Outcome(OffsetDeleteResponse(topics=topics), records, saw=(group_id,))
+        return CoordinatorResult(OffsetDeleteResponse(topics=topics), records, saw=(group_id,))
 
     def _has_any(self, group_id: str, topic: str, partition: int) -> bool:
         has_committed = self._store.committed.get(group_id, topic, partition) is not None

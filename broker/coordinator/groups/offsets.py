@@ -46,7 +46,7 @@ class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
         )
 
 
-class OffsetPlace(NamedTuple):
+class OffsetKey(NamedTuple):
     """What an offset is the offset of. A group has one for each partition."""
 
     group_id: str
@@ -115,15 +115,15 @@ class OffsetStore:
             if group_id not in self.committed.by_group:
                 yield group_id
 
-    def places_in(self, group_id: str, topics: Container[str]) -> Iterator[OffsetPlace]:
+    def places_in(self, group_id: str, topics: Container[str]) -> Iterator[OffsetKey]:
         """Yields where the group has offsets, committed or pending, in some topics."""
         committed = self.committed.by_group.get(group_id, {})
         for topic in [topic for topic in committed if topic in topics]:
             for partition in list(committed.get(topic, ())):
-                yield OffsetPlace(group_id, topic, partition)
+                yield OffsetKey(group_id, topic, partition)
         for topic, partition in self.pending_partitions(group_id):
             if topic in topics and self.committed.get(group_id, topic, partition) is None:
-                yield OffsetPlace(group_id, topic, partition)
+                yield OffsetKey(group_id, topic, partition)
 
     def all_of(self, group_id: str, topic: str, partition: int) -> Iterator[OffsetAndMetadata]:
         """Yields the committed offset and all pending ones."""

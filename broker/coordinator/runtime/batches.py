@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from broker.coordinator.runtime.shard import Transactional
+from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
 from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from protocol.records.builder import RecordsBuilder
@@ -20,7 +20,7 @@ def batches_of(
     now_ms: int,
     compression: int,
     size_max: int | None,
-    transaction: Transactional | None = None,
+    transaction: TransactionContext | None = None,
 ) -> Iterator[tuple[Sequence[CoordinatorRecord], bytes]]:
     """Yields the records in batches, each with its part of `records`. No batch is larger than `size_max` before
     compression, unless it has a single record that is."""

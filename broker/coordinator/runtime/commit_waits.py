@@ -8,21 +8,21 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from broker.coordinator.runtime.replies import WaitingReplies
-from broker.coordinator.runtime.surroundings import Surroundings
+from broker.coordinator.runtime.replies import DeferredReplyQueue
+from broker.coordinator.runtime.runtime_context import RuntimeContext
 from broker.coordinator.runtime.timers import Alarm
 from protocol.errors import ErrorCode
 
 
-class CommitWaits:
-    def __init__(self, surroundings: Surroundings[Any]) -> None:
+class CommitTracker:
+    def __init__(self, surroundings: RuntimeContext[Any]) -> None:
         self.next_offset = 0
         self.high_watermark = 0
         self._shared = surroundings
         self._loaded_end_offset = 0
         self._last_offsets: dict[str, int] = {}
         """The last record of each entity that has one at or above the high watermark."""
-        self._replies = WaitingReplies()
+        self._replies = DeferredReplyQueue()
         self._expiry: Alarm | None = None
 
     def begin(self, end_offset: int, high_watermark: int) -> None:

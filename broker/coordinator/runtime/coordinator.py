@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, Generic, TypeVar, cast
 
-from broker.coordinator.runtime.answers import Answer, answer_of
 from broker.coordinator.runtime.partition_writer import PartitionWriter
+from broker.coordinator.runtime.results import Answer, answer_of
 from broker.coordinator.runtime.runtime import CoordinatorRuntime
-from broker.coordinator.runtime.shard import CoordinatorShard, Outcome, ShardTimers, Transactional
+from broker.coordinator.runtime.runtime_context import RuntimeCounters, RuntimeSettings
+from broker.coordinator.runtime.shard import CoordinatorResult, CoordinatorShard, ShardTimers, TransactionContext
 from broker.coordinator.runtime.shard_context import Operation
-from broker.coordinator.runtime.surroundings import Counters, RuntimeSettings
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.environment.deferred import Deferred
 from broker.environment.environment import Clock
@@ -74,7 +74,7 @@ class Coordinator(Generic[S]):
         return partition_for(entity, self._partitions)
 
     @property
-    def runtime_counters(self) -> Counters:
+    def runtime_counters(self) -> RuntimeCounters:
         return self.runtime.counters
 
     def active_shards(self) -> list[S]:
@@ -89,7 +89,7 @@ class Coordinator(Generic[S]):
         operation: Operation[S, T],
         failed: Callable[[ErrorCode], T],
         error_for_client: Callable[[ErrorCode], ErrorCode],
-        transaction: Transactional | None = None,
+        transaction: TransactionContext | None = None,
     ) -> Answer[T]:
         answer: Deferred[T] = Deferred()
 
@@ -103,7 +103,7 @@ class Coordinator(Generic[S]):
         self,
         name: str,
         ids_of: Callable[[S], Iterator[str]],
-        operation: Callable[[S, Sequence[str], int], Outcome[list[T]]],
+        operation: Callable[[S, Sequence[str], int], CoordinatorResult[list[T]]],
     ) -> tuple[ErrorCode, list[T]]:
         """Performs an operation for all that `ids_of` finds in the shards of this node, and returns the items of all
         results, or the first error. Each turn of the event loop does some of one shard. Shards that are lost meanwhile
@@ -113,7 +113,7 @@ class Coordinator(Generic[S]):
             ids: Iterator[str] | None = None
             is_done = False
 
-            def list_some(shard: S, now_ms: int) -> Outcome[list[T]]:
+            def list_some(shard: S, now_ms: int) -> CoordinatorResult[list[T]]:
                 nonlocal ids, is_done
                 ids = ids or ids_of(shard)
                 some = list(islice(ids, LISTED_AT_ONCE))

@@ -15,7 +15,7 @@ from broker.coordinator.runtime.latest_records import LatestRecord, LatestRecord
 from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.shard import CoordinatorShard
 from broker.environment.environment import Clock
-from broker.environment.grouping import Slices
+from broker.environment.time_slicing import TimeSlicer
 from protocol.coordinator.serde import UnknownRecordTypeError
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
@@ -31,7 +31,7 @@ KEYS_MAX: Final = 50_000
 """With so many keys, their records are replayed before the search goes on. They take some 20 MB."""
 
 
-class Loader:
+class ShardLoader:
     """One load of one shard. `leader_epoch` is raised while it runs if this node is elected again."""
 
     def __init__(
@@ -55,7 +55,7 @@ class Loader:
         self._writer = writer
         self._clock = clock
         self._buffer_bytes = buffer_bytes
-        self._slices = Slices(clock)
+        self._slices = TimeSlicer(clock)
         self._latest = LatestRecords({})
         self._unknown_types: dict[int, int] = {}
 

@@ -1,9 +1,10 @@
 """Tells coordinators what they need of the metadata: the partitions of their topic that this broker leads, and deleted
 topics.
 
-Each coordinator has one publisher before that of the replicas and others after it. `Resignations` comes before: parked
-requests fail before the log can be truncated or learn anything from another leader. `Elections` comes after: this
-broker already leads the log from which a shard is loaded. Counterpart: BrokerMetadataPublisher.updateCoordinator.
+Each coordinator has one publisher before that of the replicas and others after it. `ResignationPublisher` comes before:
+parked requests fail before the log can be truncated or learn anything from another leader. `ElectionPublisher` comes
+after: this broker already leads the log from which a shard is loaded. Counterpart:
+BrokerMetadataPublisher.updateCoordinator.
 """
 
 from __future__ import annotations
@@ -29,13 +30,13 @@ class Startable(Protocol):
     def startup(self, partitions: int) -> None: ...
 
 
-class Groups(Coordinator, Startable, Protocol):
+class TopicAwareCoordinator(Coordinator, Startable, Protocol):
     def on_topics_created(self, metadata_offset: int) -> None: ...
 
     def on_topics_deleted(self, topics: Sequence[tuple[str, Uuid]]) -> None: ...
 
 
-class Resignations:
+class ResignationPublisher:
     def __init__(self, broker_id: int, topic: str, coordinator: Coordinator) -> None:
         self._broker_id = broker_id
         self._topic = topic
@@ -56,7 +57,7 @@ class Resignations:
             self._coordinator.on_resignation(topic_partition.partition, None)
 
 
-class Elections:
+class ElectionPublisher:
     def __init__(self, broker_id: int, topic: str, coordinator: Coordinator) -> None:
         self._broker_id = broker_id
         self._topic = topic
@@ -68,9 +69,9 @@ class Elections:
             self._coordinator.on_election(topic_partition.partition, info.partition.leader_epoch)
 
 
-class Startups:
+class StartupPublisher:
     """Starts a coordinator with the first image, which says how many partitions its topic has, and again when the topic
-    is created. This publisher comes before `Elections`."""
+    is created. This publisher comes before `ElectionPublisher`."""
 
     def __init__(self, topic: str, coordinator: Startable, partitions_configured: Callable[[], int]) -> None:
         self._topic = topic
@@ -92,10 +93,10 @@ class Startups:
         self._coordinator.startup(partitions)
 
 
-class GroupTopics(Startups):
+class GroupTopicsPublisher(StartupPublisher):
     """Starts the group coordinator, and tells it of new and deleted topics."""
 
-    def __init__(self, groups: Groups, partitions_configured: Callable[[], int]) -> None:
+    def __init__(self, groups: TopicAwareCoordinator, partitions_configured: Callable[[], int]) -> None:
         super().__init__(GROUP_METADATA_TOPIC, groups, partitions_configured)
         self._groups = groups
 

@@ -16,7 +16,7 @@ from protocol.errors import ErrorCode
 Complete = Callable[[ErrorCode], None]
 
 
-class _Waiting:
+class _DeferredReply:
     __slots__ = ("complete", "deadline_s", "offset", "sequence")
 
     def __init__(self, offset: int, sequence: int, deadline_s: float, complete: Complete) -> None:
@@ -25,14 +25,14 @@ class _Waiting:
         self.deadline_s = deadline_s
         self.complete: Complete | None = complete
 
-    def __lt__(self, other: _Waiting) -> bool:
+    def __lt__(self, other: _DeferredReply) -> bool:
         return (self.offset, self.sequence) < (other.offset, other.sequence)
 
 
-class WaitingReplies:
+class DeferredReplyQueue:
     def __init__(self) -> None:
-        self._by_offset: list[_Waiting] = []
-        self._by_deadline: deque[_Waiting] = deque()
+        self._by_offset: list[_DeferredReply] = []
+        self._by_deadline: deque[_DeferredReply] = deque()
         self._sequence = 0
 
     def __len__(self) -> int:
@@ -40,7 +40,7 @@ class WaitingReplies:
 
     def add(self, offset: int, deadline_s: float, complete: Complete) -> None:
         self._sequence += 1
-        entry = _Waiting(offset, self._sequence, deadline_s, complete)
+        entry = _DeferredReply(offset, self._sequence, deadline_s, complete)
         heapq.heappush(self._by_offset, entry)
         self._by_deadline.append(entry)
 
@@ -74,7 +74,7 @@ class WaitingReplies:
             _finish(entry, error)
 
 
-def _finish(entry: _Waiting, error: ErrorCode) -> None:
+def _finish(entry: _DeferredReply, error: ErrorCode) -> None:
     complete, entry.complete = entry.complete, None
     if complete is not None:
         complete(error)

@@ -13,9 +13,9 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
-from broker.coordinator.runtime.shard import CoordinatorShard, Marker, ShardTimers, Transactional
+from broker.coordinator.runtime.runtime_context import RuntimeContext, RuntimeCounters, RuntimeSettings
+from broker.coordinator.runtime.shard import CoordinatorShard, ShardTimers, TransactionContext, TransactionMarker
 from broker.coordinator.runtime.shard_context import Completion, Operation, ShardContext, ShardState
-from broker.coordinator.runtime.surroundings import Counters, RuntimeSettings, Surroundings
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.environment.environment import Clock
 from protocol.errors import ErrorCode
@@ -38,11 +38,11 @@ class CoordinatorRuntime(Generic[S]):
         clock: Clock,
     ) -> None:
         self._topic = topic
-        self._shared = Surroundings(settings, make_shard, writer, alarms, clock)
+        self._shared = RuntimeContext(settings, make_shard, writer, alarms, clock)
         self._contexts: dict[int, ShardContext[S]] = {}
 
     @property
-    def counters(self) -> Counters:
+    def counters(self) -> RuntimeCounters:
         return self._shared.counters
 
     def elect(self, partition: int, leader_epoch: int) -> None:
@@ -97,7 +97,7 @@ class CoordinatorRuntime(Generic[S]):
         name: str,
         operation: Operation[S, T],
         complete: Completion[T],
-        transaction: Transactional | None = None,
+        transaction: TransactionContext | None = None,
     ) -> None:
         """Runs an operation on the partition's shard. Its records may belong to a transaction.
 
@@ -112,7 +112,7 @@ class CoordinatorRuntime(Generic[S]):
         else:
             context.perform(name, operation, complete, transaction)
 
-    def complete_transaction(self, partition: int, marker: Marker, complete: Completion[None]) -> None:
+    def complete_transaction(self, partition: int, marker: TransactionMarker, complete: Completion[None]) -> None:
         """Ends a transaction in the partition's log and in its shard. `complete` is called as by `perform`. The log may
         refuse the marker with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED."""
         context = self._contexts.get(partition)

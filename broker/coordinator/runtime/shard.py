@@ -29,7 +29,7 @@ OnDone: TypeAlias = Callable[[ErrorCode, int], None]
 TimerKey: TypeAlias = tuple[str, ...]
 
 
-class Outcome(Generic[T]):
+class CoordinatorResult(Generic[T]):
     """The result of an operation.
 
     `saw` names the entities (groups, transactional ids) whose state the reply shows. The reply leaves only when their
@@ -55,7 +55,7 @@ class Outcome(Generic[T]):
         self.on_done = on_done
 
 
-class Transactional(NamedTuple):
+class TransactionContext(NamedTuple):
     """The open transaction of a producer that the records of an operation belong to. `guard` is None if the log has
     records of the transaction already."""
 
@@ -64,7 +64,7 @@ class Transactional(NamedTuple):
     guard: VerificationGuard | None = None
 
 
-class Marker(NamedTuple):
+class TransactionMarker(NamedTuple):
     """The end of a producer's transaction, as its coordinator has decided it."""
 
     producer_id: int
@@ -74,10 +74,10 @@ class Marker(NamedTuple):
     transaction_version: int = 0
 
 
-TimedOperation: TypeAlias = Callable[[int], Outcome[None]]
+TimedOperation: TypeAlias = Callable[[int], CoordinatorResult[None]]
 """An operation that a timer starts, given now_ms."""
 
-NOTHING: Outcome[None] = Outcome(None, saw=())
+NOTHING: CoordinatorResult[None] = CoordinatorResult(None, saw=())
 
 
 class ShardTimers(Protocol):

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Final, Generic, TypeVar
 
-from broker.coordinator.runtime.shard import Outcome, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers, TimerKey
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 
@@ -41,7 +41,7 @@ class Sweep(Generic[T]):
         self._found: list[T] = []
         self._removed = 0
 
-    def go_on(self, now_ms: int) -> Outcome[None]:
+    def go_on(self, now_ms: int) -> CoordinatorResult[None]:
         """Does one slice, and sets the timer for the next. This is an operation of the shard."""
         is_last = self._look()
         removals: list[Sequence[CoordinatorRecord]] = []
@@ -57,7 +57,7 @@ class Sweep(Generic[T]):
             else:
                 self._timers.schedule(self._key, 0, self.go_on)
 
-        return Outcome(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
 
     def _look(self) -> bool:
         """Looks at some entries. Returns whether these were the last."""

@@ -14,7 +14,7 @@ from typing import Protocol
 
 from broker.coordinator.runtime.shard import TimedOperation, TimerKey
 from broker.environment.environment import Clock
-from broker.environment.grouping import is_slice_used_up, slice_end_s
+from broker.environment.time_slicing import is_slice_used_up, slice_end_s
 
 
 class Alarm(Protocol):

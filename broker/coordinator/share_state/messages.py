@@ -26,7 +26,7 @@ from protocol.ids import Uuid
 from protocol.schema import Message
 
 
-class _Form(NamedTuple):
+class _MessageFormat(NamedTuple):
     api_key: int
     name: str
     """The beginning of the names of the classes for a topic."""
@@ -34,12 +34,12 @@ class _Form(NamedTuple):
     """The numbers of a result that the response has."""
 
 
-_FORMS: Final[Mapping[type[Call], _Form]] = {
-    Initialize: _Form(83, "InitializeState"),
-    Read: _Form(84, "ReadState", ("state_epoch", "start_offset")),
-    Write: _Form(85, "WriteState"),
-    Delete: _Form(86, "DeleteState"),
-    ReadSummary: _Form(
+_FORMS: Final[Mapping[type[Call], _MessageFormat]] = {
+    Initialize: _MessageFormat(83, "InitializeState"),
+    Read: _MessageFormat(84, "ReadState", ("state_epoch", "start_offset")),
+    Write: _MessageFormat(85, "WriteState"),
+    Delete: _MessageFormat(86, "DeleteState"),
+    ReadSummary: _MessageFormat(
         87, "ReadStateSummary", ("state_epoch", "leader_epoch", "start_offset", "delivery_complete_count")
     ),
 }

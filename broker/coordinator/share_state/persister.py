@@ -34,7 +34,7 @@ from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from broker.coordinator.share_state.remote_coordinator import Link, RemoteCoordinator
+    from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection, RemoteCoordinator
 
 PATIENCE_S: Final = 20.0
 """It is longer than the session of a dead broker, and shorter than the request timeout of clients."""
@@ -77,7 +77,7 @@ class StatePersister:
         local: ShareCoordinator,
         image: Callable[[], MetadataImage],
         endpoint_of: Callable[[int], Endpoint | None],
-        connect: Callable[[Endpoint], Link],
+        connect: Callable[[Endpoint], CoordinatorConnection],
         create_topic: Callable[[], None],
         alarms: AlarmClock,
         clock: Clock,

@@ -25,14 +25,14 @@ UNANSWERED: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
 _Calls: TypeAlias = dict[SharePartitionKey, tuple[Call, Callable[[StateResult], None]]]
 
 
-class Link(Protocol):
+class CoordinatorConnection(Protocol):
     async def send(self, request: Message, *, timeout_s: float | None = None) -> Message: ...
 
     def close(self) -> None: ...
 
 
 class RemoteCoordinator:
-    def __init__(self, endpoint: Endpoint, link: Link, timeout_s: float) -> None:
+    def __init__(self, endpoint: Endpoint, link: CoordinatorConnection, timeout_s: float) -> None:
         self.endpoint = endpoint
         self._link = link
         self._timeout_s = timeout_s

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from broker.coordinator.runtime.coordinator import Coordinator
 from broker.coordinator.runtime.errors import append_error
 from broker.coordinator.runtime.partition_writer import PartitionWriter
+from broker.coordinator.runtime.runtime_context import RuntimeSettings
 from broker.coordinator.runtime.shard import ShardTimers
-from broker.coordinator.runtime.surroundings import RuntimeSettings
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.coordinator.share_state.settings import ShareStateSettings
 from broker.coordinator.share_state.values import (

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
-from broker.coordinator.share_state.pruning import DeleteRecords, Pruning
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
+from broker.coordinator.share_state.log_pruner import DeleteRecords, LogPruner
 from broker.coordinator.share_state.settings import ShareStateSettings
 from broker.coordinator.share_state.stored_state import (
     StoredState,
@@ -47,7 +47,7 @@ class ShareShard:
     ) -> None:
         """`exists` says whether the metadata has the partition of a key."""
         self.states = StoredStates()
-        self.pruning = Pruning(self.states, settings, timers, exists, delete_records)
+        self.pruning = LogPruner(self.states, settings, timers, exists, delete_records)
         self._settings = settings
         self._exists = exists
 
@@ -77,7 +77,7 @@ class ShareShard:
 
     # ---- calls
 
-    def answer(self, key: SharePartitionKey, call: Call, now_ms: int) -> Outcome[StateResult]:
+    def answer(self, key: SharePartitionKey, call: Call, now_ms: int) -> CoordinatorResult[StateResult]:
         record: CoordinatorRecord | None
         try:
             _check_number(key.partition, "partition id")
@@ -94,7 +94,7 @@ class ShareShard:
                 result, record = self._summary(key), None
         except ApiError as error:
             result, record = refusal(error.code, error.message), None
-        return Outcome(result, () if record is None else (record,), saw=(key.group_id,))
+        return CoordinatorResult(result, () if record is None else (record,), saw=(key.group_id,))
 
     def _initialize(self, key: SharePartitionKey, call: Initialize, now_ms: int) -> CoordinatorRecord | None:
         _check_number(call.state_epoch, "state epoch")

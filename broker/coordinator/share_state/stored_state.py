@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from broker.coordinator.share_state.combining import combined
+from broker.coordinator.share_state.batch_combiner import combine_batches
 from broker.coordinator.share_state.values import NO_COUNT, NO_START_OFFSET, SharePartitionKey, StateBatch
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.share import ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue
@@ -32,7 +32,7 @@ class StoredState(msgspec.Struct, kw_only=True):
     updates_count: int = 0
 
     def combined_batches(self) -> list[StateBatch]:
-        return combined(self.batches, self.start_offset)
+        return combine_batches(self.batches, self.start_offset)
 
 
 class StoredStates(dict[SharePartitionKey, StoredState]):

@@ -17,7 +17,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 from typing import Protocol
 
-from broker.coordinator.runtime.answers import Answer, answer_of, mapped
+from broker.coordinator.runtime.results import Answer, answer_of, mapped
 from broker.coordinator.transactions.transaction_verification import ProducerTransaction, SupportedOperation
 from broker.environment.deferred import Deferred
 from broker.metadata.image import MetadataImage
@@ -36,7 +36,7 @@ Errors = Mapping[TopicPartition, ErrorCode]
 RequestTransaction = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction
 
 
-class CoordinatorLink(Protocol):
+class CoordinatorConnection(Protocol):
     async def send(self, request: Message) -> Message: ...
 
     def close(self) -> None: ...
@@ -46,7 +46,7 @@ LocalCoordinator = Callable[[AddPartitionsToTxnRequest], Answer[AddPartitionsToT
 """The transaction coordinator of this broker. It takes and gives what that of another broker would."""
 
 
-class _Question:
+class _PendingRequest:
     __slots__ = ("answer", "operation", "partitions", "transaction")
 
     def __init__(
@@ -86,7 +86,7 @@ class AddPartitionsToTxnManager:
         node_id: int,
         image: Callable[[], MetadataImage],
         endpoint_of: Callable[[int], Endpoint | None],
-        connect: Callable[[Endpoint], CoordinatorLink],
+        connect: Callable[[Endpoint], CoordinatorConnection],
         local: LocalCoordinator,
     ) -> None:
         """`endpoint_of` gives the endpoint of a broker that is alive, on the listener between brokers."""
@@ -97,14 +97,14 @@ class AddPartitionsToTxnManager:
         self.local = local
         self.failures = 0
         """The number of partitions that were part of no transaction, or could not be verified."""
-        self._brokers: dict[int, _Broker] = {}
+        self._brokers: dict[int, _BrokerQueue] = {}
         self._is_closed = False
 
     def ask(
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> Answer[Errors]:
         """Asks the coordinator. The answer has the errors of partitions, in terms that producers know."""
-        question = _Question(transaction, partitions, operation)
+        question = _PendingRequest(transaction, partitions, operation)
         broker_id = self._coordinator_of(transaction.transactional_id)
         endpoint = None if broker_id is None else self._endpoint_of(broker_id)
         if broker_id is None or endpoint is None or self._is_closed:
@@ -116,7 +116,7 @@ class AddPartitionsToTxnManager:
             if broker is None or broker.endpoint != endpoint:
                 if broker is not None:
                     broker.close()
-                broker = self._brokers[broker_id] = _Broker(endpoint, self._connect(endpoint))
+                broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
             broker.ask(question)
         return mapped(answer_of(question.answer), self._counted)
 
@@ -131,7 +131,7 @@ class AddPartitionsToTxnManager:
         partition = topic.partitions.get(partition_for(transactional_id, len(topic.partitions)))
         return None if partition is None or partition.leader < 0 else partition.leader
 
-    def _ask_here(self, question: _Question) -> None:
+    def _ask_here(self, question: _PendingRequest) -> None:
         def answered(response: AddPartitionsToTxnResponse) -> None:
             _give_answers(response, {question.transaction.transactional_id: question})
             question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no answer yet.
@@ -156,17 +156,17 @@ class AddPartitionsToTxnManager:
         self._brokers.clear()
 
 
-class _Broker:
+class _BrokerQueue:
     """The questions for another broker."""
 
-    def __init__(self, endpoint: Endpoint, link: CoordinatorLink) -> None:
+    def __init__(self, endpoint: Endpoint, link: CoordinatorConnection) -> None:
         self.endpoint = endpoint
         self._link = link
-        self._waiting: dict[str, _Question] = {}
+        self._waiting: dict[str, _PendingRequest] = {}
         self._asking: asyncio.Task[None] | None = None
         self._is_closed = False
 
-    def ask(self, question: _Question) -> None:
+    def ask(self, question: _PendingRequest) -> None:
         transactional_id, epoch = question.transaction.transactional_id, question.transaction.producer_epoch
         present = self._waiting.get(transactional_id)
         if present is not None:
@@ -188,7 +188,7 @@ class _Broker:
         finally:
             self._asking = None
 
-    async def _send(self, questions: dict[str, _Question]) -> None:
+    async def _send(self, questions: dict[str, _PendingRequest]) -> None:
         request = AddPartitionsToTxnRequest(transactions=[each.request() for each in questions.values()])
         try:
             response = await self._link.send(request)
@@ -217,7 +217,7 @@ class _Broker:
             question.fail(ErrorCode.NETWORK_EXCEPTION)
 
 
-def _give_answers(response: AddPartitionsToTxnResponse, questions: Mapping[str, _Question]) -> None:
+def _give_answers(response: AddPartitionsToTxnResponse, questions: Mapping[str, _PendingRequest]) -> None:
     if response.error_code:
         code = ErrorCode(response.error_code)
         # A producer can do nothing about brokers that may not talk to each other.

@@ -12,7 +12,7 @@ from protocol.ids import TopicPartition, by_topic
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
 
-class Verdict(Enum):
+class MarkerStatus(Enum):
     WRITTEN = "written"
     """The marker is written, or need not be, because the partition cannot have records of the transaction."""
     RETRY = "retry"
@@ -21,17 +21,17 @@ class Verdict(Enum):
 
 
 _VERDICTS: Final = {
-    ErrorCode.NONE: Verdict.WRITTEN,
-    ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT: Verdict.WRITTEN,
-    ErrorCode.UNSUPPORTED_VERSION: Verdict.WRITTEN,
-    ErrorCode.INVALID_PRODUCER_EPOCH: Verdict.REFUSED,
-    ErrorCode.TRANSACTION_COORDINATOR_FENCED: Verdict.REFUSED,
+    ErrorCode.NONE: MarkerStatus.WRITTEN,
+    ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT: MarkerStatus.WRITTEN,
+    ErrorCode.UNSUPPORTED_VERSION: MarkerStatus.WRITTEN,
+    ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
+    ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
 }
 
 
-def verdict(error: ErrorCode) -> Verdict:
+def verdict(error: ErrorCode) -> MarkerStatus:
     """Says what an error means. Unexpected errors, of which Kafka dies, are tried again here."""
-    return _VERDICTS.get(error, Verdict.RETRY)
+    return _VERDICTS.get(error, MarkerStatus.RETRY)
 
 
 class MarkerEntry:

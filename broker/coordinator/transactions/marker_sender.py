@@ -21,12 +21,12 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final, Protocol
 
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
-from broker.coordinator.transactions.marker_requests import MarkerEntry, Verdict, errors_of, request_of, verdict
+from broker.coordinator.transactions.marker_requests import MarkerEntry, MarkerStatus, errors_of, request_of, verdict
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.environment.environment import Clock
-from broker.environment.grouping import grouped, slices
+from broker.environment.time_slicing import grouped, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
@@ -225,11 +225,11 @@ class MarkerSender:
             # If the answer leaves out a partition, its marker is sent again.
             error = errors.get((pending.producer_id, partition), ErrorCode.UNKNOWN_SERVER_ERROR)
             outcome = verdict(error)
-            if outcome is Verdict.REFUSED and not self._is_of_earlier_epoch(entry):
+            if outcome is MarkerStatus.REFUSED and not self._is_of_earlier_epoch(entry):
                 logger.error("%s is refused by %s: %s; it is not sent again", pending, partition, error.name)
                 pending.cancel()
                 return
-            if outcome is Verdict.WRITTEN:
+            if outcome is MarkerStatus.WRITTEN:
                 written.add(partition)
             else:
                 logger.debug("%s has to be sent to %s again: %s", pending, partition, error.name)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from broker.coordinator.runtime.answers import Answer, gathered, mapped
+from broker.coordinator.runtime.results import Answer, gathered, mapped
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
 from protocol.errors import ErrorCode

@@ -17,10 +17,10 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
-from broker.coordinator.runtime.answers import Answer
-from broker.coordinator.runtime.shard import Marker
+from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.shard import TransactionMarker
 from broker.environment.environment import Clock
-from broker.replication.directories.slow_writes import Written
+from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import DelayedProduce, OnOutcome
 from broker.replication.replica import ACKS_ALL, Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -61,14 +61,16 @@ class TransactionMarkers:
         """Writes the markers of a request. Those of one partition are written in their order. The answer comes when all
         are committed or have failed."""
         count = sum(len(topic.partition_indexes) for each in request.markers for topic in each.topics)
-        writing = _Writing(self._timeout_ms() / 1000)
+        writing = _MarkerWrites(self._timeout_ms() / 1000)
         if count > APPENDS_PER_SLICE:
             return asyncio.get_running_loop().create_task(self._write_in_slices(request, writing))
         for marker, partition in _wanted(request):
             self._write_one(marker, partition, writing)
         return writing.answer()
 
-    async def _write_in_slices(self, request: WriteTxnMarkersRequest, writing: _Writing) -> WriteTxnMarkersResponse:
+    async def _write_in_slices(
+        self, request: WriteTxnMarkersRequest, writing: _MarkerWrites
+    ) -> WriteTxnMarkersResponse:
         for number, (marker, partition) in enumerate(_wanted(request), 1):
             self._write_one(marker, partition, writing)
             if number % APPENDS_PER_SLICE == 0:
@@ -76,7 +78,7 @@ class TransactionMarkers:
         answer = writing.answer()
         return await answer if isinstance(answer, asyncio.Future) else answer
 
-    def _write_one(self, marker: Marker, partition: TopicPartition, writing: _Writing) -> None:
+    def _write_one(self, marker: TransactionMarker, partition: TopicPartition, writing: _MarkerWrites) -> None:
         replica = self._replicas.find(*partition)
         finish = writing.expect(marker.producer_id, partition)
         if replica is None:
@@ -92,7 +94,7 @@ class TransactionMarkers:
         else:
             self._append(marker, replica, writing, finish)
 
-    def _complete_offsets(self, marker: Marker, partition: int, finish: OnOutcome) -> None:
+    def _complete_offsets(self, marker: TransactionMarker, partition: int, finish: OnOutcome) -> None:
         def completed(error: ErrorCode) -> None:
             finish(ErrorCode.NOT_LEADER_OR_FOLLOWER if error in _NOT_READY else error)
 
@@ -102,7 +104,7 @@ class TransactionMarkers:
         else:
             completed(answer)
 
-    def _append(self, marker: Marker, replica: Replica, writing: _Writing, finish: OnOutcome) -> None:
+    def _append(self, marker: TransactionMarker, replica: Replica, writing: _MarkerWrites, finish: OnOutcome) -> None:
         now_ms = self._clock.wall_ms()
         batch = build_end_transaction_marker(
             EndTransactionMarker(marker.is_commit, marker.coordinator_epoch),
@@ -123,7 +125,7 @@ class TransactionMarkers:
             writing.wait_for(replica, info, finish)
             return
 
-        def appended(done: asyncio.Future[Written]) -> None:
+        def appended(done: asyncio.Future[AppendResult]) -> None:
             error = done.exception()
             if error is not None:
                 finish(_code(error))
@@ -135,7 +137,7 @@ class TransactionMarkers:
         info.add_done_callback(appended)
 
 
-class _Writing:
+class _MarkerWrites:
     """The markers of one request, and their results so far."""
 
     def __init__(self, timeout_s: float) -> None:
@@ -183,9 +185,9 @@ class _Writing:
         )
 
 
-def _wanted(request: WriteTxnMarkersRequest) -> Iterator[tuple[Marker, TopicPartition]]:
+def _wanted(request: WriteTxnMarkersRequest) -> Iterator[tuple[TransactionMarker, TopicPartition]]:
     for each in request.markers:
-        marker = Marker(
+        marker = TransactionMarker(
             each.producer_id,
             each.producer_epoch,
             each.coordinator_epoch,

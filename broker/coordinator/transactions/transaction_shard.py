@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
 from broker.coordinator.runtime.sweep import Sweep
 from broker.coordinator.transactions.counters import TransactionCounters
 from broker.coordinator.transactions.decisions import (
@@ -159,7 +159,7 @@ class TransactionShard:
 
     def init_producer_id(
         self, transactional_id: str, timeout_ms: int, expected: ProducerIdAndEpoch | None, now_ms: int
-    ) -> Outcome[ProducerReply]:
+    ) -> CoordinatorResult[ProducerReply]:
         decision = begin_producer(
             transactional_id,
             self.transactions.get(transactional_id),
@@ -170,12 +170,12 @@ class TransactionShard:
             now_ms,
         )
         if isinstance(decision, ErrorCode):
-            return Outcome(ProducerReply(decision), saw=(transactional_id,))
+            return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
         if decision.state.is_prepared:
             logger.info("the transaction of %.200s is aborted, because its producer has restarted", transactional_id)
             return self._decided(decision, ProducerReply(ErrorCode.CONCURRENT_TRANSACTIONS))
         reply = ProducerReply(ErrorCode.NONE, decision.producer_id, decision.epoch)
-        return Outcome(reply, self._records(decision))
+        return CoordinatorResult(reply, self._records(decision))
 
     def add_partitions(
         self,
@@ -184,33 +184,33 @@ class TransactionShard:
         partitions: frozenset[TopicPartition],
         client_version: int,
         now_ms: int,
-    ) -> Outcome[ErrorCode]:
+    ) -> CoordinatorResult[ErrorCode]:
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
-            return Outcome(decision, saw=(transactional_id,))
-        return Outcome(ErrorCode.NONE, self._records(decision))
+            return CoordinatorResult(decision, saw=(transactional_id,))
+        return CoordinatorResult(ErrorCode.NONE, self._records(decision))
 
     def verify_partitions(
         self, transactional_id: str, producer: ProducerIdAndEpoch, partitions: frozenset[TopicPartition]
-    ) -> Outcome[dict[TopicPartition, ErrorCode]]:
+    ) -> CoordinatorResult[dict[TopicPartition, ErrorCode]]:
         verified = verify_partitions(self.transactions.get(transactional_id), producer, partitions)
         errors = dict.fromkeys(partitions, verified) if isinstance(verified, ErrorCode) else verified
-        return Outcome(errors, saw=(transactional_id,))
+        return CoordinatorResult(errors, saw=(transactional_id,))
 
     def end_transaction(
         self, transactional_id: str, producer: ProducerIdAndEpoch, is_commit: bool, client_version: int, now_ms: int
-    ) -> Outcome[ProducerReply]:
+    ) -> CoordinatorResult[ProducerReply]:
         transaction = self.transactions.get(transactional_id)
         decision = end_transaction(transaction, producer, is_commit, client_version, self._take_producer_id, now_ms)
         if decision == ErrorCode.NONE:
             assert transaction is not None
             reply = ProducerReply(ErrorCode.NONE, transaction.producer_id, transaction.epoch)
-            return Outcome(reply, saw=(transactional_id,))
+            return CoordinatorResult(reply, saw=(transactional_id,))
         if isinstance(decision, ErrorCode):
-            return Outcome(ProducerReply(decision), saw=(transactional_id,))
+            return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
         return self._decided(decision, ProducerReply(ErrorCode.NONE, *identity_when_complete(decision)))
 
-    def describe(self, transactional_id: str) -> Outcome[DescribeTransactionsResponse.TransactionState]:
+    def describe(self, transactional_id: str) -> CoordinatorResult[DescribeTransactionsResponse.TransactionState]:
         described = DescribeTransactionsResponse.TransactionState(transactional_id=transactional_id)
         transaction = self._as_far_as_marked(transactional_id)
         if transaction is None:
@@ -225,12 +225,12 @@ class TransactionShard:
                 DescribeTransactionsResponse.TopicData(topic=topic, partitions=partitions)
                 for topic, partitions in by_topic(transaction.partitions).items()
             ]
-        return Outcome(described, saw=(transactional_id,))
+        return CoordinatorResult(described, saw=(transactional_id,))
 
     def list_transactions(
         self, ids: Iterable[str], wanted: ListFilter, now_ms: int
-    ) -> Outcome[list[ListTransactionsResponse.TransactionState]]:
-        return Outcome(
+    ) -> CoordinatorResult[list[ListTransactionsResponse.TransactionState]]:
+        return CoordinatorResult(
             [
                 ListTransactionsResponse.TransactionState(
                     transactional_id=each.transactional_id,
@@ -261,9 +261,9 @@ class TransactionShard:
             self._announced[id(record.value)] = record.value, transaction
         return records
 
-    def _decided(self, transaction: Transaction, reply: ProducerReply) -> Outcome[ProducerReply]:
+    def _decided(self, transaction: Transaction, reply: ProducerReply) -> CoordinatorResult[ProducerReply]:
         transactional_id = transaction.transactional_id
-        return Outcome(
+        return CoordinatorResult(
             reply, self._records(transaction), on_done=lambda error, _: self._on_decided(transactional_id, error)
         )
 
@@ -279,8 +279,8 @@ class TransactionShard:
         return transaction is not None and transaction.state.is_prepared and transactional_id not in self.completing
 
     def _complete_when_committed(self, transactional_id: str, delay_ms: int) -> None:
-        def look(now_ms: int) -> Outcome[None]:
-            return Outcome(
+        def look(now_ms: int) -> CoordinatorResult[None]:
+            return CoordinatorResult(
                 None, saw=(transactional_id,), on_done=lambda error, _: self._on_decided(transactional_id, error)
             )
 
@@ -304,7 +304,7 @@ class TransactionShard:
     def _schedule_completion(self, pending: PendingMarkers, delay_ms: int) -> None:
         self._timers.schedule(_completion_key(pending), delay_ms, lambda now_ms: self._complete(pending, now_ms))
 
-    def _complete(self, pending: PendingMarkers, now_ms: int) -> Outcome[None]:
+    def _complete(self, pending: PendingMarkers, now_ms: int) -> CoordinatorResult[None]:
         transactional_id = pending.transactional_id
         transaction = self.transactions.get(transactional_id)
         if self.completing.get(transactional_id) is not pending or transaction is None:
@@ -321,7 +321,7 @@ class TransactionShard:
                 del self.completing[transactional_id]
                 self._counters.count_completed(pending.is_commit)
 
-        return Outcome(None, self._records(completed(transaction, now_ms)), saw=(), on_done=on_done)
+        return CoordinatorResult(None, self._records(completed(transaction, now_ms)), saw=(), on_done=on_done)
 
     # ---- timeouts and expiry
 
@@ -331,7 +331,7 @@ class TransactionShard:
             TIMEOUTS_KEY, interval_ms, lambda now_ms: self._abort_timed_out(deque(self._ongoing), now_ms)
         )
 
-    def _abort_timed_out(self, transactional_ids: deque[str], now_ms: int) -> Outcome[None]:
+    def _abort_timed_out(self, transactional_ids: deque[str], now_ms: int) -> CoordinatorResult[None]:
         """Aborts those of some ongoing transactions that have timed out, and leaves the rest to a later turn of the
         event loop."""
         aborts: list[Transaction] = []
@@ -358,12 +358,12 @@ class TransactionShard:
             for transactional_id in ids:
                 self._on_decided(transactional_id, error)
 
-        return Outcome(None, self._records(*aborts), saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(None, self._records(*aborts), saw=(), is_atomic=False, on_done=on_done)
 
     def _schedule_expiry(self) -> None:
         self._timers.schedule(EXPIRY_KEY, self._settings.expiry_interval_ms, self._expire)
 
-    def _expire(self, now_ms: int) -> Outcome[None]:
+    def _expire(self, now_ms: int) -> CoordinatorResult[None]:
         def on_end(error: ErrorCode, count: int) -> None:
             if count:
                 logger.info("%s: %d transactional ids have expired", self.topic_partition, count)

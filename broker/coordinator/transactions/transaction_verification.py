@@ -34,7 +34,7 @@ class ProducerTransaction(NamedTuple):
     producer_epoch: int
 
 
-class Verified(NamedTuple):
+class VerificationResult(NamedTuple):
     """`errors` are those of partitions that must not be appended to. `guards` are for partitions whose logs do not know
     of the transaction yet."""
 
@@ -42,7 +42,7 @@ class Verified(NamedTuple):
     guards: Mapping[TopicPartition, VerificationGuard]
 
 
-Verifying: TypeAlias = Verified | Coroutine[Any, Any, Verified]
+Verifying: TypeAlias = VerificationResult | Coroutine[Any, Any, VerificationResult]
 
 
 class Verifier(Protocol):

@@ -14,12 +14,12 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from broker.coordinator.transactions.add_partitions_to_txn import AddPartitionsToTxnManager, Errors
 from broker.coordinator.transactions.transaction_verification import (
     ProducerTransaction,
     SupportedOperation,
-    Verified,
+    VerificationResult,
     Verifying,
 )
 from broker.environment.environment import Clock
@@ -34,7 +34,7 @@ FIRST_PAUSE_MS: Final = 1
 milliseconds. Each pause is twice as long as the one before, up to the configured one. Kafka waits for the configured
 one each time."""
 _NO_ERRORS: Final[Errors] = {}
-_NOTHING_TO_VERIFY: Final = Verified({}, {})
+_NOTHING_TO_VERIFY: Final = VerificationResult({}, {})
 
 
 class TransactionVerifier:
@@ -64,7 +64,7 @@ class TransactionVerifier:
             return _NOTHING_TO_VERIFY
         if any(self._is_written_to(each) for each in sequences):
             return self._ask(transaction, sequences, operation, asks_again)
-        begun = _Begun(transaction, operation)
+        begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
             begun.start(self._replicas, partition, sequence)
         if not begun.guards:
@@ -80,10 +80,10 @@ class TransactionVerifier:
 
     async def _begin(
         self, transaction: ProducerTransaction, sequences: Mapping[TopicPartition, int], operation: SupportedOperation
-    ) -> _Begun:
+    ) -> _PendingVerifications:
         """Begins the verifications. Where a write to a slow directory is under way it waits for that, because the write
         uses the state of producers."""
-        begun = _Begun(transaction, operation)
+        begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
             replica = self._replicas.find(*partition)
             if replica is None or not replica.is_writing:
@@ -110,8 +110,8 @@ class TransactionVerifier:
         sequences: Mapping[TopicPartition, int],
         operation: SupportedOperation,
         asks_again: bool,
-        asked: tuple[_Begun, Answer[Errors]] | None = None,
-    ) -> Verified:
+        asked: tuple[_PendingVerifications, Answer[Errors]] | None = None,
+    ) -> VerificationResult:
         """`asked` is the first question with its answer, if it was asked already."""
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
@@ -136,7 +136,7 @@ class TransactionVerifier:
             asked = None
 
 
-class _Begun:
+class _PendingVerifications:
     """Verifications that have begun in the logs of their partitions."""
 
     def __init__(self, transaction: ProducerTransaction, operation: SupportedOperation) -> None:
@@ -157,6 +157,6 @@ class _Begun:
             if guard is not None:
                 self.guards[partition] = guard
 
-    def verified(self, errors: Errors = _NO_ERRORS) -> Verified:
+    def verified(self, errors: Errors = _NO_ERRORS) -> VerificationResult:
         """`errors` are those that the coordinator gave for partitions with a guard."""
-        return Verified({**self.errors, **errors}, self.guards)
+        return VerificationResult({**self.errors, **errors}, self.guards)

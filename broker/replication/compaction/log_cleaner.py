@@ -22,10 +22,10 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from broker.environment.compactors import CompactionFailed, Compactor, CompactorDied, NoCompactor
-from broker.environment.grouping import Slices, grouped, slices
-from broker.replication.compaction.choice import Cleanable, LogFacts, SegmentFacts, cleanable
-from broker.replication.compaction.cleaning import Means, Pass
+from broker.environment.compactors import CompactionError, Compactor, CompactorDiedError, CompactorUnavailableError
+from broker.environment.time_slicing import TimeSlicer, grouped, slices
+from broker.replication.compaction.cleanable_range import CleanableRange, LogSummary, SegmentSummary, cleanable
+from broker.replication.compaction.cleaner_pass import CleanerConfig, CleanerPass
 from broker.replication.compaction.stats import CleanerStats, described
 from broker.replication.directories.maintenance import delete_old_segments
 from broker.replication.replica import Replica
@@ -58,7 +58,7 @@ IO_BUFFER_BYTES_MIN: Final = 16 * 1024
 """Of what is read, and of what is written. With less, each batch would be a read of its own."""
 
 
-class _Found:
+class _Inspection:
     """What a look has found out about a log, and what has to be the same for it to hold."""
 
     def __init__(self, log: Log, now_ms: int) -> None:
@@ -68,9 +68,9 @@ class _Found:
         self._first_dirty_offset = log.first_dirty_offset
         self._limit = _limit(log)
         has_min_lag, has_max_lag = config.min_compaction_lag_ms > 0, config.max_compaction_lag_ms < UNLIMITED
-        facts = LogFacts(
+        facts = LogSummary(
             [
-                SegmentFacts(
+                SegmentSummary(
                     each.base_offset,
                     each.size,
                     each.load_first_timestamp() if has_max_lag else -1,
@@ -87,7 +87,7 @@ class _Found:
             max_compaction_lag_ms=config.max_compaction_lag_ms,
             min_cleanable_dirty_ratio=config.min_cleanable_dirty_ratio,
         )
-        self.cleanable: Cleanable = cleanable(facts, now_ms)
+        self.cleanable: CleanableRange = cleanable(facts, now_ms)
         active = self._segments[-1]
         self.is_roll_due = (
             has_max_lag
@@ -129,14 +129,14 @@ def _may_have_old_segments(log: Log) -> bool:
     return log.config.deletes_old_segments or log.log_start_offset > log.segments[0].base_offset
 
 
-class _Failure:
+class _CleanerFailure:
     """Why a log is uncleanable, and until when."""
 
-    def __init__(self, error: CompactionFailed, now_s: float, previous: _Failure | None) -> None:
+    def __init__(self, error: CompactionError, now_s: float, previous: _CleanerFailure | None) -> None:
         self.cause = str(error)
         self.pause_s: float = FIRST_PAUSE_S if previous is None else min(2 * previous.pause_s, LONGEST_PAUSE_S)
         self.until_s = now_s + self.pause_s
-        self.has_ended_compactor = isinstance(error, CompactorDied | NoCompactor)
+        self.has_ended_compactor = isinstance(error, CompactorDiedError | CompactorUnavailableError)
         self.is_news = previous is None or previous.cause != self.cause
 
 
@@ -147,14 +147,14 @@ class LogCleaner:
         self._config = config
         self._clock = manager.clock
         self.stats = CleanerStats(self._clock.wall_ms())
-        self._found: dict[Replica, _Found] = {}
+        self._found: dict[Replica, _Inspection] = {}
         """What is known of the logs that are compacted."""
-        self._passes: dict[Replica, Pass] = {}
+        self._passes: dict[Replica, CleanerPass] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._failures: dict[Replica, _Failure] = {}
+        self._failures: dict[Replica, _CleanerFailure] = {}
         self._idle: list[tuple[Compactor, float]] = []
         """Compactors without a pass, and since when."""
-        self._nobody: _Failure | None = None
+        self._nobody: _CleanerFailure | None = None
         """Why there are no compactors, if there are none."""
         self._has_news = asyncio.Event()
         self._is_stopping = False
@@ -198,7 +198,7 @@ class LogCleaner:
         return self._task is not None
 
     @property
-    def uncleanable(self) -> dict[Replica, Cleanable | None]:
+    def uncleanable(self) -> dict[Replica, CleanableRange | None]:
         """The logs with which the last pass has failed."""
         known = {replica: self._found.get(replica) for replica in self._failures}
         return {replica: None if found is None else found.cleanable for replica, found in known.items()}
@@ -237,9 +237,9 @@ class LogCleaner:
     async def _look(self) -> bool:
         """Looks at the logs that are compacted, and begins a pass if one is worthwhile and may begin."""
         await self._find_out(self._clock.wall_ms())
-        dirtiest: tuple[float, Replica, _Found] | None = None
+        dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for replica, found in list(self._found.items()):
             await turns.pause()
             if not self._is_free(replica):
@@ -269,9 +269,9 @@ class LogCleaner:
 
     async def _find_out(self, now_ms: int) -> None:
         """Brings what is known of the logs up to date."""
-        known: dict[Replica, _Found] = {}
+        known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for replica in list(self._manager):
             await turns.pause()
             log = replica.log
@@ -297,7 +297,7 @@ class LogCleaner:
             before.popitem()
             await turns.pause()
 
-    async def _prepare(self, replica: Replica, found: _Found) -> None:
+    async def _prepare(self, replica: Replica, found: _Inspection) -> None:
         """Has a log do what makes more of it cleanable, for a later look."""
         if found.is_roll_due and not replica.is_stopped:
             try:
@@ -311,7 +311,7 @@ class LogCleaner:
     async def _apply_retention(self) -> None:
         """Deletes old segments of the logs that are compacted."""
         logs: list[Replica] = []
-        turns = Slices(self._clock)
+        turns = TimeSlicer(self._clock)
         for replica in list(self._found):
             await turns.pause()
             if _may_have_old_segments(replica.log):
@@ -322,7 +322,7 @@ class LogCleaner:
 
     # Passes.
 
-    def _begin(self, replica: Replica, looked: _Found) -> bool:
+    def _begin(self, replica: Replica, looked: _Inspection) -> bool:
         """Begins a pass. Returns False if what it would read has changed since the look: a pass may have ended, or a
         truncation come."""
         log, found = replica.log, looked.cleanable
@@ -338,13 +338,13 @@ class LogCleaner:
                 )
             log.first_dirty_offset = found.first_dirty_offset
         compactor = self._idle.pop()[0] if self._idle else self._new_compactor()
-        begun = self._passes[replica] = Pass(self._manager, replica, found, compactor)
+        begun = self._passes[replica] = CleanerPass(self._manager, replica, found, compactor)
         task = asyncio.get_running_loop().create_task(self._do(begun))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return True
 
-    async def _do(self, begun: Pass) -> None:
+    async def _do(self, begun: CleanerPass) -> None:
         replica, found = begun.replica, begun.cleanable
         self._share_rate()
         try:
@@ -357,27 +357,27 @@ class LogCleaner:
                     logger.info("%s can be compacted again", replica.topic_partition)
                 logger.info("%s: %s", replica.topic_partition, described(found, result))
                 self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
-        except CompactionFailed as error:
+        except CompactionError as error:
             self._failed(replica, error)
         except StorageError as error:
             replica.storage_failed(error)
         except Exception as error:
             logger.exception("compacting %s failed", replica.topic_partition)
-            self._failed(replica, CompactionFailed(repr(error)))
+            self._failed(replica, CompactionError(repr(error)))
         finally:
             del self._passes[replica]
             self._share_rate()
             self._has_news.set()
 
-    def _failed(self, replica: Replica, error: CompactionFailed) -> None:
+    def _failed(self, replica: Replica, error: CompactionError) -> None:
         if replica.is_stopped or self._is_stopping:
             return
         now_s = self._clock.monotonic()
-        if isinstance(error, NoCompactor):
-            failure = self._nobody = _Failure(error, now_s, self._nobody)
+        if isinstance(error, CompactorUnavailableError):
+            failure = self._nobody = _CleanerFailure(error, now_s, self._nobody)
             what = "no log can be compacted"
         else:
-            failure = self._failures[replica] = _Failure(error, now_s, self._failures.get(replica))
+            failure = self._failures[replica] = _CleanerFailure(error, now_s, self._failures.get(replica))
             what = f"{replica.topic_partition} cannot be compacted, and only grows until it can"
         level = logging.WARNING if failure.is_news else logging.DEBUG
         logger.log(level, "%s: %s. This is tried again in %d s, and then now and again", what, error, failure.pause_s)
@@ -402,9 +402,9 @@ class LogCleaner:
             each.compactor.limit(self._rate)
 
 
-def _means(config: NodeConfig) -> Means:
+def _means(config: NodeConfig) -> CleanerConfig:
     threads = config.log_cleaner_threads
-    return Means(
+    return CleanerConfig(
         map_bytes=min(config.log_cleaner_dedupe_buffer_size // threads, MAP_BYTES_MAX),
         map_load_factor=config.log_cleaner_io_buffer_load_factor,
         io_buffer_bytes=max(config.log_cleaner_io_buffer_size // threads // 2, IO_BUFFER_BYTES_MIN),
@@ -412,11 +412,11 @@ def _means(config: NodeConfig) -> Means:
     )
 
 
-def _look_at(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replica, _Found]]:
+def _look_at(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replica, _Inspection]]:
     looks = []
     for replica in replicas:
         try:
-            looks.append((replica, _Found(replica.log, now_ms)))
+            looks.append((replica, _Inspection(replica.log, now_ms)))
         except (OSError, ApiError, StorageError):
             continue  # The log was closed or deleted meanwhile, or whoever reads it next will meet the same.
     return looks

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from broker.replication.compaction.choice import Cleanable
+from broker.replication.compaction.cleanable_range import CleanableRange
 from storage.compaction.job import CompactionResult, CompactionStats
 
 
@@ -40,7 +40,7 @@ class CleanerStats:
         return max((each.map_utilization for each in self._last), default=0.0)
 
 
-def described(cleanable: Cleanable, result: CompactionResult) -> str:
+def described(cleanable: CleanableRange, result: CompactionResult) -> str:
     """Tells of a finished pass in a line."""
     stats = result.stats
     seconds = max(stats.seconds, 0.001)

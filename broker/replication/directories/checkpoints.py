@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 Done = asyncio.Future[None]
 
 
-class Checkpoints:
+class CheckpointWriter:
     def __init__(self, manager: ReplicaManager) -> None:
         self._manager = manager
         self._next: dict[str, Done | None] = {}

@@ -50,7 +50,7 @@ AssignDirectory = Callable[[Uuid, int, Uuid], None]
 """Is told (topic id, partition, directory id) when a replica lies in another directory."""
 
 
-class _Turn(Enum):
+class _CopyStatus(Enum):
     MORE = "there is more to copy"
     CAUGHT_UP = "there was nothing more a moment ago"
     PARTED = "the copy does not match the log any more: the log was truncated, or begins beyond the end of the copy"
@@ -240,9 +240,9 @@ class DirectoryMoves:
         now_ms = manager.clock.wall_ms()
         turn, size = await lane.run(_copy_some, replica.log, move.future, replica.state.leader_epoch, now_ms, copies)
         quota.record(size)
-        if not move.is_wanted or turn is _Turn.MORE:
+        if not move.is_wanted or turn is _CopyStatus.MORE:
             return False
-        if turn is _Turn.PARTED:
+        if turn is _CopyStatus.PARTED:
             self._drop(move)
             move.future = None
             return False
@@ -378,10 +378,10 @@ class DirectoryMoves:
 # On threads.
 
 
-def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_Turn, int]:
+def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_CopyStatus, int]:
     """Copies a limited number of times. Returns how the turn ended, and how many bytes were copied."""
     if _has_parted(current, future):
-        return _Turn.PARTED, 0
+        return _CopyStatus.PARTED, 0
     total = 0
     try:
         for _ in range(copies):
@@ -390,15 +390,15 @@ def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies
                 break
             total += size
         else:
-            return _Turn.MORE, total
+            return _CopyStatus.MORE, total
         future.flush(now_ms)
         # What came while it was synced, so that little is left for the time when nothing can be written.
         total += _copy(current, future, leader_epoch, now_ms, COPY_BYTES)
     except ApiError as error:
         if error.code != ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
-        return _Turn.MORE, total  # The beginning was deleted on the way to it.
-    return _Turn.CAUGHT_UP, total
+        return _CopyStatus.MORE, total  # The beginning was deleted on the way to it.
+    return _CopyStatus.CAUGHT_UP, total
 
 
 def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_synced: bool) -> tuple[bool, int]:

@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from broker.environment.counters import Durations
+from broker.environment.counters import DurationHistogram
 from broker.environment.environment import Clock, Executor
 from protocol.errors import StorageError
-from storage.flushing import FlushJob
+from storage.flush import FlushJob
 
 if TYPE_CHECKING:
     from broker.replication.replica import Replica
@@ -24,7 +24,7 @@ class Flusher:
         self._clock = clock
         self._again: set[Replica] = set()
         """Replicas that are flushed once more when the flush under way is done."""
-        self.durations = Durations()
+        self.durations = DurationHistogram()
         """How long syncs took, including their wait for the lane."""
 
     def request(self, replica: Replica, up_to: int | None = None) -> None:

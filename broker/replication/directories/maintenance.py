@@ -14,8 +14,8 @@ from functools import partial
 from typing import Final
 
 from broker.environment.environment import Clock, Executor
-from broker.environment.grouping import grouped, result_of, slices
 from broker.environment.periodic import PeriodicJobs
+from broker.environment.time_slicing import grouped, result_of, slices
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
@@ -32,7 +32,7 @@ DELETED_AT_ONCE: Final = 64
 """How many old segments of a log are set aside in one turn of the loop."""
 
 
-class Maintenance:
+class LogMaintenance:
     def __init__(self, manager: ReplicaManager, clock: Clock, executor: Executor) -> None:
         self._manager = manager
         self._directories = manager.directories

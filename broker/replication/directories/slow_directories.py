@@ -78,7 +78,7 @@ def _is_until(until: dict[str, float], log_dir: str, now_s: float) -> bool:
     return False
 
 
-class Outcome(NamedTuple):
+class WorkResult(NamedTuple):
     """What work on a directory's thread returned, or the error that it raised."""
 
     value: Any
@@ -87,7 +87,7 @@ class Outcome(NamedTuple):
 
 class _Work(NamedTuple):
     do: Callable[[], Any]
-    done: Callable[[Outcome | None], None]
+    done: Callable[[WorkResult | None], None]
 
 
 class DirectoryThread:
@@ -102,7 +102,7 @@ class DirectoryThread:
         self._waiting: deque[_Work] = deque()
         self._is_busy = False
 
-    def run(self, do: Callable[[], Any], done: Callable[[Outcome | None], None]) -> None:
+    def run(self, do: Callable[[], Any], done: Callable[[WorkResult | None], None]) -> None:
         """Does the work, and tells `done` on the loop what came of it. None means that the work has not been done and
         never will."""
         self._waiting.append(_Work(do, done))
@@ -120,19 +120,19 @@ class DirectoryThread:
     def _start(self) -> None:
         self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._done)
 
-    def _do(self, works: tuple[_Work, ...]) -> tuple[list[Outcome], float]:
+    def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
         """Does as much work as fits into a stretch, on the thread. Returns the outcomes, and when the last slow write
         was, or 0."""
-        outcomes: list[Outcome] = []
+        outcomes: list[WorkResult] = []
         slow_s = 0.0
         now_s = self._clock.monotonic()
         end_s = now_s + STRETCH_S
         for work in works:
             before_s, starved_s = now_s, self._starved()
             try:
-                outcomes.append(Outcome(work.do(), None))
+                outcomes.append(WorkResult(work.do(), None))
             except Exception as error:
-                outcomes.append(Outcome(None, error))
+                outcomes.append(WorkResult(None, error))
             now_s = self._clock.monotonic()
             if now_s - before_s - (self._starved() - starved_s) > SLOW_WRITE_S:
                 slow_s = now_s
@@ -140,7 +140,7 @@ class DirectoryThread:
                 break
         return outcomes, slow_s
 
-    def _done(self, future: asyncio.Future[tuple[list[Outcome], float]]) -> None:
+    def _done(self, future: asyncio.Future[tuple[list[WorkResult], float]]) -> None:
         if future.cancelled():
             works, self._waiting, self._is_busy = self._waiting, deque(), False  # The node stops.
             for work in works:

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
-from broker.replication.directories.slow_directories import Outcome
+from broker.replication.directories.slow_directories import WorkResult
 from protocol.errors import ApiError, ErrorCode, StorageError
 from storage.log import AppendInfo
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
@@ -28,7 +28,7 @@ T = TypeVar("T")
 WRITES_AT_ONCE: Final = 64
 
 
-class Written(NamedTuple):
+class AppendResult(NamedTuple):
     info: AppendInfo
     leader_epoch: int
     """The epoch in which the batch was appended. When this is read, the replica may lead in another one, or no more."""
@@ -45,7 +45,7 @@ class _Write:
         origin: AppendOrigin,
         guard: VerificationGuard | None,
         transaction_version: int,
-        future: asyncio.Future[Written],
+        future: asyncio.Future[AppendResult],
     ) -> None:
         self.batch = batch
         self.acks = acks
@@ -80,10 +80,10 @@ class WriteQueue:
         origin: AppendOrigin = AppendOrigin.CLIENT,
         guard: VerificationGuard | None = None,
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
-    ) -> asyncio.Future[Written]:
+    ) -> asyncio.Future[AppendResult]:
         """Queues the batch, whose place in the order is thereby taken. The future tells of the append what
         `Replica.append` would."""
-        future: asyncio.Future[Written] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
         self._pending.append(_Write(batch, acks, now_ms, origin, guard, transaction_version, future))
         if not self.is_writing:
             self._start()
@@ -108,7 +108,7 @@ class WriteQueue:
             self.is_writing = True
             self._host.directory_thread(self._replica.log.log_dir).run(work, end)
 
-        def end(outcome: Outcome | None) -> None:
+        def end(outcome: WorkResult | None) -> None:
             self.is_writing = False
             if outcome is None:
                 done(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
@@ -191,7 +191,7 @@ class WriteQueue:
             except Exception as error:
                 write.error = failure = error
 
-    def _written(self, writes: list[_Write], leader_epoch: int, outcome: Outcome | None) -> None:
+    def _written(self, writes: list[_Write], leader_epoch: int, outcome: WorkResult | None) -> None:
         self.is_writing = False
         replica = self._replica
         if outcome is None:
@@ -205,7 +205,7 @@ class WriteQueue:
                     self._has_grown = True
                     replica.count_append(write.info)
                 if not write.future.done():
-                    write.future.set_result(Written(write.info, leader_epoch))
+                    write.future.set_result(AppendResult(write.info, leader_epoch))
                 continue
             if isinstance(write.error, StorageError):
                 replica.storage_failed(write.error)

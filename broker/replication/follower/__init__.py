@@ -1,7 +1,7 @@
 """Following: fetching from leaders, and cutting a log where it has parted from the leader's.
 
-`machine.py` is the whole decision, pure. `loop.py` does it, over one connection for each leader. `fetchers.py` starts
-and ends the loops.
+`state_machine.py` is the whole decision, pure. `replica_fetcher.py` does it, over one connection for each leader.
+`fetchers.py` starts and ends the loops.
 
 The next fetch offset of a follower is its acknowledgement. With `flush.messages=1` it waits for the sync of its own
 appends. A follower that has everything costs nothing: it rests at the leader until something changes

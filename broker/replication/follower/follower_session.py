@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from broker.environment.grouping import grouped
-from broker.replication.leader.sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
+from broker.environment.time_slicing import grouped
+from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -22,7 +22,7 @@ FetchKey = tuple[Uuid, int]
 _FORGOTTEN_BY_LEADER: Final = frozenset({ErrorCode.FETCH_SESSION_ID_NOT_FOUND})
 
 
-class Asked(NamedTuple):
+class PartitionRequest(NamedTuple):
     """What the leader was last asked for a partition."""
 
     offset: int
@@ -38,7 +38,7 @@ class FollowerSession:
         self._epoch = INITIAL_EPOCH
         self.is_refused = False
         """Whether the leader had no room for a session the last time."""
-        self.asked: dict[FetchKey, Asked] = {}
+        self.asked: dict[FetchKey, PartitionRequest] = {}
         """Everything that the leader fetches for this session, as of the last request."""
 
     @property
@@ -46,7 +46,7 @@ class FollowerSession:
         """Whether the next request has to name everything."""
         return self._epoch == INITIAL_EPOCH
 
-    def begin(self, changed: Mapping[FetchKey, Asked], forgotten: Iterable[FetchKey] = ()) -> FetchRequest:
+    def begin(self, changed: Mapping[FetchKey, PartitionRequest], forgotten: Iterable[FetchKey] = ()) -> FetchRequest:
         """Returns the next request, as far as it concerns the session. For a full request `changed` must hold
         everything."""
         if self.is_full:
@@ -97,7 +97,7 @@ class FollowerSession:
         self._epoch = INITIAL_EPOCH
 
 
-def _partition(key: FetchKey, asked: Asked) -> FetchRequest.FetchPartition:
+def _partition(key: FetchKey, asked: PartitionRequest) -> FetchRequest.FetchPartition:
     return FetchRequest.FetchPartition(
         partition=key[1],
         current_leader_epoch=asked.leader_epoch,

@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
-from broker.environment.news import News
 
 DOUBT_S: Final = 0.15
 """How long an answer waits for a broken connection alone, without a refused one."""
@@ -27,7 +27,7 @@ class LostLeaders:
         self._clock = clock
         self._lost: dict[int, tuple[float, float]] = {}
         """For each lost broker, when it was lost, and until when answers wait for news of it."""
-        self._news = News()
+        self._news = ChangeNotifier()
 
     def __bool__(self) -> bool:
         return bool(self._lost)

@@ -5,5 +5,5 @@ answered, the high watermark waits for every replica that may be in the set. A r
 for until it has caught up again.
 
 If a batch was refused for a reason that passes, later batches of its producer are refused as well until it has come
-again (`refused_batches.py`). Otherwise a new producer would lose its first batch: Kafka takes the later ones.
+again (`rejected_batches.py`). Otherwise a new producer would lose its first batch: Kafka takes the later ones.
 """

@@ -13,12 +13,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from broker.replication.leader.sessions import FetchPartition, FetchSession
+    from broker.replication.leader.fetch_sessions import FetchPartition, FetchSession
     from broker.replication.partition import FollowerState
     from broker.replication.replica import Replica
 
 
-class CaughtUp:
+class CaughtUpFollower:
     """A follower that had read to the end of the log with its last fetch, and is in sync or proposed for it."""
 
     __slots__ = ("_fetches", "_session", "follower", "partition", "partition_epoch", "replica")

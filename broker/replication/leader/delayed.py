@@ -21,7 +21,7 @@ from broker.environment.deferred import Deferred
 from protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from broker.replication.leader.sessions import FetchPartition
+    from broker.replication.leader.fetch_sessions import FetchPartition
     from broker.replication.replica import Replica
 
 OnOutcome = Callable[[ErrorCode], None]

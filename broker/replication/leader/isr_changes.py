@@ -17,8 +17,8 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from broker.cluster.channel import ControllerChannel
-from broker.environment.grouping import grouped
-from broker.environment.retry import Retry
+from broker.environment.retry import RetryBackoff
+from broker.environment.time_slicing import grouped
 from broker.replication.replica import Replica
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -71,7 +71,7 @@ class IsrChanges:
         self._controller = controller
         self._pending: dict[tuple[Uuid, int], _Proposal] = {}
         self._task: asyncio.Task[None] | None = None
-        self._retry = Retry(log, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
+        self._retry = RetryBackoff(log, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
 
     def propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
         """Proposes another ISR to the controller. There must be no other proposal for the partition."""

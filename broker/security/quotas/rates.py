@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 from typing import Final, NamedTuple
 
-from broker.environment.samples import Samples
+from broker.environment.samples import WindowedSum
 
 THROTTLE_MAX_MS: Final = 2**31 - 1
 """The longest pause that an answer can tell of."""
@@ -25,7 +25,7 @@ class Windows(NamedTuple):
     length_ms: int = 1000
 
 
-class Rate(Samples):
+class Rate(WindowedSum):
     """How much a second was used in the last windows.
 
     All windows but the last count as over, however short the time has been, so that a client which begins may use at
@@ -85,14 +85,14 @@ class TokenBucket:
         return min(_rounded(-tokens / limit * _SECOND_MS), THROTTLE_MAX_MS) if tokens < 0 else 0
 
 
-class Average(Samples):
+class Average(WindowedSum):
     """The average of what was recorded in the last minute."""
 
     __slots__ = ("_counts",)
 
     def __init__(self) -> None:
         super().__init__(2, 30_000)
-        self._counts = Samples(2, 30_000)
+        self._counts = WindowedSum(2, 30_000)
 
     def record(self, value: float, now: float) -> None:
         super().record(value, now)

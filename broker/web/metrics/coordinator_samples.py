@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from broker.coordinator.groups.classic.classic_group import GroupState
 from broker.coordinator.groups.counters import GroupCounters
-from broker.coordinator.groups.group import GroupKind
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.transaction import TransactionState
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from broker.node.node import Node
 
 _STATES: Final = {
-    GroupKind.CONSUMER: ("Empty", "Assigning", "Reconciling", "Stable", "Dead"),
-    GroupKind.SHARE: ("Empty", "Stable", "Dead"),
-    GroupKind.STREAMS: ("Empty", "Assigning", "Reconciling", "Stable", "Dead", "NotReady"),
+    GroupType.CONSUMER: ("Empty", "Assigning", "Reconciling", "Stable", "Dead"),
+    GroupType.SHARE: ("Empty", "Stable", "Dead"),
+    GroupType.STREAMS: ("Empty", "Assigning", "Reconciling", "Stable", "Dead", "NotReady"),
 }
 _COORDINATOR: Final = "kafka_server_group_coordinator_metrics_"
 _SHARE_COORDINATOR: Final = "kafka_server_share_coordinator_metrics_"
@@ -41,19 +41,19 @@ async def group_samples(
 ) -> None:
     coordinator = node.broker.groups
     shards = coordinator.active_shards()
-    states: defaultdict[GroupKind, Counter[str]] = defaultdict(Counter)
+    states: defaultdict[GroupType, Counter[str]] = defaultdict(Counter)
     for shard in shards:
         for group in shard.with_members():
             states[group.kind][group.state_name] += 1
             samples.add("kafka_consumergroup_members", len(group.members), group.group_id)
             await slices.pause()
-    classic = states[GroupKind.CLASSIC]
+    classic = states[GroupType.CLASSIC]
     prefix = "kafka_coordinator_group_groupmetadatamanager_"
     samples.add(f"{prefix}numgroups", classic.total())
     for state in GroupState:
         samples.add(f"{prefix}numgroups{state.value.lower()}", classic[state.value])
     samples.add(f"{prefix}numoffsets", coordinator.offsets_count)
-    samples.add(f"{_COORDINATOR}group_count", classic.total(), GroupKind.CLASSIC.value)
+    samples.add(f"{_COORDINATOR}group_count", classic.total(), GroupType.CLASSIC.value)
     for kind, names in _STATES.items():
         samples.add(f"{_COORDINATOR}group_count", states[kind].total(), kind.value)
         for name in names:

@@ -24,7 +24,7 @@ from broker.api.handlers.list_offsets import CONSUMER_ID, LATEST, PARTITIONS_AT_
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
-from broker.replication.follower.fetchers import Link
+from broker.replication.follower.fetchers import LeaderConnection
 from broker.web.metrics.page import Slices
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.schema import UnsupportedVersionError
@@ -109,7 +109,7 @@ class EndOffsets:
 class _Leader:
     """Another broker, and what it said last."""
 
-    def __init__(self, endpoint: Endpoint, link: Link, clock: Clock) -> None:
+    def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock) -> None:
         self.endpoint = endpoint
         self.link = link
         self.ends: Ends = {}

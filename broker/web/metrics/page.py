@@ -15,7 +15,7 @@ from itertools import accumulate
 from operator import add
 from typing import Final, TypeVar
 
-from broker.environment.counters import BOUNDS_S, Durations
+from broker.environment.counters import BOUNDS_S, DurationHistogram
 from broker.environment.environment import Clock
 from broker.web.metrics.further_names import FurtherName
 from broker.web.metrics.table import METRICS, Metric
@@ -227,7 +227,7 @@ def text_of(value: float) -> str:
     return "NaN" if value != value else "+Inf" if value > 0 else "-Inf"
 
 
-def add_histogram(samples: Samples, name: str, durations: Durations, *labels: str) -> None:
+def add_histogram(samples: Samples, name: str, durations: DurationHistogram, *labels: str) -> None:
     """Adds all durations since the start, as a histogram of Prometheus."""
     cumulative = list(accumulate(durations.counts))
     for index, text in zip(_HISTOGRAM_BUCKETS, _BOUND_TEXTS, strict=True):

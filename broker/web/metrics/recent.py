@@ -10,7 +10,7 @@ from collections import defaultdict, deque
 from collections.abc import Sequence
 from typing import Final
 
-from broker.environment.counters import BOUNDS_S, Durations
+from broker.environment.counters import BOUNDS_S, DurationHistogram
 from broker.web.metrics.page import Samples
 from broker.web.metrics.table import QUANTILES
 
@@ -66,7 +66,7 @@ class RecentDurations:
     def __init__(self) -> None:
         self._seen: deque[tuple[float, list[int]]] = deque()
 
-    def update(self, now_s: float, durations: Durations, quantiles: Sequence[float]) -> list[float]:
+    def update(self, now_s: float, durations: DurationHistogram, quantiles: Sequence[float]) -> list[float]:
         """Returns the quantiles in seconds; not a number where there were no durations."""
         seen = self._seen
         while len(seen) > 1 and seen[1][0] <= now_s - QUANTILE_WINDOW_S:
@@ -118,7 +118,9 @@ class EarlierPages:
         """Returns the largest value of the last minute. `value` is the largest since the last page."""
         return self._maxima[name].update(self.now_s, value)
 
-    def add_quantiles(self, samples: Samples, name: str, durations: Durations, count: int, *labels: str) -> None:
+    def add_quantiles(
+        self, samples: Samples, name: str, durations: DurationHistogram, count: int, *labels: str
+    ) -> None:
         """Adds the quantiles of the last minutes, in milliseconds, and how many there were since the start."""
         values = self._durations[name, "".join(labels)].update(self.now_s, durations, _QUANTILES)
         for text, value in zip(QUANTILES, values, strict=True):

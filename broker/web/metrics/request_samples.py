@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final
 
 from broker.api.dispatch import ServedApi
-from broker.environment.counters import Durations, RequestStats
+from broker.environment.counters import DurationHistogram, RequestStats
 from broker.web.http import HttpServer
 from broker.web.metrics.page import Samples, Slices, add_histogram
 from broker.web.metrics.recent import EarlierPages
@@ -138,18 +138,18 @@ def _add_api(samples: Samples, earlier: EarlierPages, name: str, lowest: int, al
             earlier.add_quantiles(samples, f"{prefix}{time}", durations, total.count, name)
 
 
-def _pauses(all_stats: list[RequestStats], requests: int) -> Durations:
+def _pauses(all_stats: list[RequestStats], requests: int) -> DurationHistogram:
     """Returns for how long clients had to pause after these requests, most of which count as no time at all."""
     throttled = [stats.throttled for stats in all_stats if stats.throttled is not None]
-    pauses = _sum([Durations(), *throttled])
+    pauses = _sum([DurationHistogram(), *throttled])
     pauses.counts[0] += requests - pauses.count
     return pauses
 
 
-def _sum(all_durations: list[Durations]) -> Durations:
+def _sum(all_durations: list[DurationHistogram]) -> DurationHistogram:
     if len(all_durations) == 1:
         return all_durations[0]
-    total = Durations()
+    total = DurationHistogram()
     for durations in all_durations:
         total.sum_s += durations.sum_s
         total.counts = [ours + theirs for ours, theirs in zip(total.counts, durations.counts, strict=True)]

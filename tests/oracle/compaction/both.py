@@ -24,7 +24,7 @@ from storage.compaction.throttle import Throttle
 from storage.files import DiskFiles, Files
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
-from storage.replacing import SegmentReplacement, load_cleaned
+from storage.segment_replacement import SegmentReplacement, load_cleaned
 from tests.oracle.storage.oracle import KafkaLog
 from tests.unit.storage.logs import FAR, NOW, append, append_marker
 

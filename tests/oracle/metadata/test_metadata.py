@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from broker.controller.partition_change import Election, PartitionChange
+from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage
 from broker.metadata.image_records import VersionedRecord, image_records
 from protocol.metadata.security import RemoveUserScramCredentialRecord
@@ -142,7 +142,7 @@ def _situation(random: Random) -> dict[str, Any]:
         "metadata_version": random.choice([30, 30, 23, 17, 14, 11]) if not elr_enabled else 30,
         "min_isr": random.randint(1, 3),
         "elr_enabled": elr_enabled,
-        "election": random.choice(list(Election)),
+        "election": random.choice(list(ElectionType)),
         "isr": target_isr,
         "replicas": target_replicas,
         "removing": removing if random.random() < 0.8 else [],

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from broker.metadata.registrations import Endpoint
-from broker.replication.follower.fetchers import Link
+from broker.replication.follower.fetchers import LeaderConnection
 from broker.replication.replica import Replica
 from protocol.ids import Uuid
 from protocol.metadata.configs import ConfigRecord
@@ -149,7 +149,7 @@ class MiniCluster:
 
 
 class _Link:
-    def __init__(self, cluster: MiniCluster, own_id: int, endpoint: Endpoint, link: Link) -> None:
+    def __init__(self, cluster: MiniCluster, own_id: int, endpoint: Endpoint, link: LeaderConnection) -> None:
         self._cluster = cluster
         self._own_id = own_id
         self._endpoint = endpoint

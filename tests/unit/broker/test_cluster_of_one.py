@@ -18,9 +18,9 @@ from broker.cluster.registration import (
     ControllerRegistrar,
 )
 from broker.controller.controller import Controller
-from broker.controller.periodic_tasks import Timing
+from broker.controller.periodic_tasks import TaskIntervals
 from broker.controller.requests import ControllerRequests
-from broker.controller.view import Settings
+from broker.controller.view import ControllerSettings
 from broker.environment.environment import SystemClock
 from broker.metadata.bootstrap import default_bootstrap
 from broker.metadata.cache import MetadataCache
@@ -72,14 +72,14 @@ class Node:
         self.loader = MetadataLoader(clock, lambda: self.driver.high_watermark, self.faults.append)
         self.cache = MetadataCache(lambda: self.driver.kraft_version)
         self.controller = Controller(
-            Settings(node_id=1, cluster_id=CLUSTER_ID),
+            ControllerSettings(node_id=1, cluster_id=CLUSTER_ID),
             rules(),
             self.driver,
             self.loader,
             default_bootstrap(),
             clock,
             SeededRandom(incarnation),
-            Timing(max_idle_interval_s=None),
+            TaskIntervals(max_idle_interval_s=None),
             self.faults.append,
             local_incarnation=uuid(incarnation),
         )

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from protocol.apis import APIS, request_class, response_class
 from protocol.errors import DecodeError
 from protocol.messages.fetch import FetchRequest

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from protocol.errors import StorageError
 from protocol.ids import TopicPartition, Uuid
 from storage import checkpoints

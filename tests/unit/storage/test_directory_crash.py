@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from protocol.ids import TopicPartition, Uuid
 from storage.directory import LogDirectories
 from storage.log import Log

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from storage import transaction_index
-from storage.offset_index import CorruptIndex, OffsetIndex
+from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.time_index import TimeIndex
 from storage.transaction_index import AbortedTransaction
 
@@ -61,7 +61,7 @@ class TestOffsetIndex:
         ],
     )
     def test_what_no_index_can_be(self, data: bytes) -> None:
-        with pytest.raises(CorruptIndex):
+        with pytest.raises(CorruptIndexError):
             OffsetIndex.decode(0, data, 1000)
 
     @given(st.binary(max_size=100))
@@ -70,7 +70,7 @@ class TestOffsetIndex:
             OffsetIndex.decode(0, data, 1000)
             TimeIndex.decode(0, data)
             transaction_index.decode(0, data)
-        except CorruptIndex:
+        except CorruptIndexError:
             pass
 
 
@@ -101,7 +101,7 @@ class TestTimeIndex:
         [b"1" * 13, bytes(24), pack(">qiqi", 5, 1, 4, 2), pack(">qiqi", 5, 2, 6, 1), pack(">qi", -5, 1)],
     )
     def test_what_no_index_can_be(self, data: bytes) -> None:
-        with pytest.raises(CorruptIndex):
+        with pytest.raises(CorruptIndexError):
             TimeIndex.decode(0, data)
 
 
@@ -123,7 +123,7 @@ class TestTransactionIndex:
         ],
     )
     def test_what_no_index_can_be(self, data: bytes) -> None:
-        with pytest.raises(CorruptIndex):
+        with pytest.raises(CorruptIndexError):
             transaction_index.decode(100, data)
 
     def test_a_last_stable_offset_beyond_the_marker(self) -> None:

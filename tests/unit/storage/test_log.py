@@ -17,7 +17,7 @@ from storage.log import Log, TimestampAndOffset, remove_files
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.segment import Segment
-from storage.validation import UnexpectedAppendOffset
+from storage.validation import UnexpectedAppendOffsetError
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.logs import (
     DIRECTORY,
@@ -61,7 +61,7 @@ class TestAppend:
         assert (info.first_offset, info.last_offset) == (10, 20)
         assert offsets(log) == [(10, 11), (20, 20)]
         assert log.leader_epochs.entries == [(3, 10), (5, 20)]
-        with pytest.raises(UnexpectedAppendOffset):
+        with pytest.raises(UnexpectedAppendOffsetError):
             log.append_as_follower(batch(1, offset=20, leader_epoch=5), leader_epoch=5, now_ms=NOW)
 
     def test_nothing_appended_of_nothing(self) -> None:

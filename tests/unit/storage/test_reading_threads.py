@@ -18,7 +18,7 @@ from storage.log import Log, remove_files
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from tests.unit.storage.logs import FAR, NOW, append, batch
-from tests.unit.storage.test_replacing import compact_now
+from tests.unit.storage.test_segment_replacement import compact_now
 
 CONFIG = LogConfig(segment_bytes=3000, index_interval_bytes=300, retention_bytes=20_000, file_delete_delay_ms=0)
 

@@ -23,7 +23,7 @@ from storage.validation import (
     AppendOrigin,
     InvalidRecords,
     RecordValidationError,
-    UnexpectedAppendOffset,
+    UnexpectedAppendOffsetError,
     ValidatedAppend,
     ValidationRules,
     prepare_append,
@@ -409,7 +409,7 @@ class TestAssigned:
         assert caught.value.code == ErrorCode.INVALID_RECORD
 
     def test_offsets_below_the_end(self) -> None:
-        with pytest.raises(UnexpectedAppendOffset) as caught:
+        with pytest.raises(UnexpectedAppendOffsetError) as caught:
             self.follow(self.batches((8, 3, 5), (11, 1, 5)))
         assert (caught.value.first_offset, caught.value.last_offset) == (8, 11)
 

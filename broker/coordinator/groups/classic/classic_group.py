@@ -21,7 +21,7 @@ from typing import Final
 
 from broker.coordinator.groups.classic.members import ClassicMember, JoinReply, Protocols, SyncReply
 from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE, subscribed_topics
-from broker.coordinator.groups.group import GroupKind, MemberIdentity
+from broker.coordinator.groups.group import GroupType, MemberIdentity
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.partitioning import java_string_hash
 from protocol.coordinator.serde import CoordinatorRecord
@@ -143,8 +143,8 @@ class ClassicGroup:
     # ---- what it is
 
     @property
-    def kind(self) -> GroupKind:
-        return GroupKind.CLASSIC
+    def kind(self) -> GroupType:
+        return GroupType.CLASSIC
 
     @property
     def state_name(self) -> str:

@@ -11,7 +11,7 @@ from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.membership import Membership
-from broker.coordinator.groups.classic.rebalances import Rebalances
+from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.settings import GroupSettings
@@ -41,7 +41,7 @@ class ClassicGroups:
         self.unsettled: set[str] = set()
         """Consumer groups that are about to become classic ones, and whose members do not have what they are to have.
         They begin with a rebalance."""
-        self.rebalances = Rebalances(self.groups, settings, timers, counters)
+        self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters)
         self.membership = Membership(self.groups, all_groups, self.rebalances, settings, new_id)
 
     # ---- the log

@@ -20,13 +20,13 @@ from broker.coordinator.groups.classic.members import (
     Protocols,
     SyncReply,
 )
-from broker.coordinator.groups.classic.rebalances import Rebalances
+from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.errors import append_error
-from broker.coordinator.runtime.shard import NOTHING, Outcome
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -46,7 +46,7 @@ class Membership:
         self,
         groups: dict[str, ClassicGroup],
         all_groups: Groups,
-        rebalances: Rebalances,
+        rebalances: ClassicRebalancer,
         settings: GroupSettings,
         new_id: Callable[[], str],
     ) -> None:
@@ -59,7 +59,9 @@ class Membership:
 
     # ---- JoinGroup
 
-    def join(self, client: Client, request: JoinGroupRequest, reply: JoinReply, now_ms: int) -> Outcome[None]:
+    def join(
+        self, client: ClientInfo, request: JoinGroupRequest, reply: JoinReply, now_ms: int
+    ) -> CoordinatorResult[None]:
         member_id = request.member_id
         present = self._all_groups.get(request.group_id)
         if present is not None:
@@ -87,12 +89,12 @@ class Membership:
 
     def _join_new_group(
         self,
-        client: Client,
+        client: ClientInfo,
         request: JoinGroupRequest,
         reply: JoinReply,
         now_ms: int,
         replaced: Sequence[CoordinatorRecord],
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         """Makes a new group. It exists from its first record on, even if this member is refused, as in Kafka; if the
         record cannot be written there is no group. `replaced` are tombstones of a group of another kind whose place it
         takes."""
@@ -111,7 +113,7 @@ class Membership:
 
         if replaced:
             logger.info("group %s of a newer protocol has no members: it becomes a classic group", group.group_id)
-        return Outcome(None, [*replaced, record], on_done=on_done)
+        return CoordinatorResult(None, [*replaced, record], on_done=on_done)
 
     def _has_room_for(self, group: ClassicGroup, member_id: str) -> bool:
         size_max = self._settings.group_size_max
@@ -126,8 +128,8 @@ class Membership:
         return member is not None or len(group.members) < size_max
 
     def _join_new_member(
-        self, group: ClassicGroup, client: Client, request: JoinGroupRequest, reply: JoinReply, now_ms: int
-    ) -> Outcome[None]:
+        self, group: ClassicGroup, client: ClientInfo, request: JoinGroupRequest, reply: JoinReply, now_ms: int
+    ) -> CoordinatorResult[None]:
         instance_id = request.group_instance_id
         new_member_id = f"{client.client_id if instance_id is None else instance_id}-{self._new_id()}"
         if instance_id is not None:
@@ -146,11 +148,11 @@ class Membership:
         self,
         group: ClassicGroup,
         member_id: str,
-        client: Client,
+        client: ClientInfo,
         request: JoinGroupRequest,
         reply: JoinReply,
         now_ms: int,
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         member = ClassicMember(
             member_id,
             request.group_instance_id,
@@ -176,11 +178,11 @@ class Membership:
         self,
         group: ClassicGroup,
         member: ClassicMember,
-        client: Client,
+        client: ClientInfo,
         request: JoinGroupRequest,
         reply: JoinReply,
         now_ms: int,
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         protocols = _protocols(request)
         is_unchanged = protocols == member.protocols
         if group.state is GroupState.COMPLETING_REBALANCE and is_unchanged:
@@ -207,11 +209,11 @@ class Membership:
         instance_id: str,
         old_id: str,
         new_id: str,
-        client: Client,
+        client: ClientInfo,
         request: JoinGroupRequest,
         reply: JoinReply,
         now_ms: int,
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         """A static member has restarted and comes without its member id. It takes its old place under a new id."""
         leader_before = group.leader_id
         member = group.replace_static(instance_id, old_id, new_id)
@@ -238,9 +240,9 @@ class Membership:
         old_id: str,
         before: tuple[Protocols, int, int],
         leader_before: str | None,
-        client: Client,
+        client: ClientInfo,
         reply: JoinReply,
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         """Records the new id. Once that is committed the generation goes on, and no other member notices."""
         generation_id = group.generation_id
 
@@ -256,7 +258,7 @@ class Membership:
                 group.answer_join(member, self._replaced_response(group, member, leader_before, client))
 
         assignments = {each.member_id: each.assignment for each in group.members.values()}
-        return Outcome(
+        return CoordinatorResult(
             None, [group_metadata_record(group, assignments, self._settings.group_value_version)], on_done=on_done
         )
 
@@ -269,7 +271,7 @@ class Membership:
         self._rebalances.start_session(group, old)
 
     def _replaced_response(
-        self, group: ClassicGroup, member: ClassicMember, leader_before: str | None, client: Client
+        self, group: ClassicGroup, member: ClassicMember, leader_before: str | None, client: ClientInfo
     ) -> JoinGroupResponse:
         if client.api_version < SKIP_ASSIGNMENT_VERSION:
             # The assignment is made, so the member must not take itself for the leader and make another. It does not,
@@ -281,7 +283,7 @@ class Membership:
 
     # ---- SyncGroup
 
-    def sync(self, request: SyncGroupRequest, reply: SyncReply, now_ms: int) -> Outcome[None]:
+    def sync(self, request: SyncGroupRequest, reply: SyncReply, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups.get(request.group_id)
         if group is None or group.is_empty:
             return _refuse_sync(reply, ErrorCode.UNKNOWN_MEMBER_ID)
@@ -310,7 +312,7 @@ class Membership:
         if _differ(request.protocol_type, group.protocol_type) or _differ(request.protocol_name, group.protocol_name):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
-    def _record_assignment(self, group: ClassicGroup, request: SyncGroupRequest) -> Outcome[None]:
+    def _record_assignment(self, group: ClassicGroup, request: SyncGroupRequest) -> CoordinatorResult[None]:
         generation_id = group.generation_id
         given = {each.member_id: each.assignment for each in request.assignments}
         forgotten = [member_id for member_id in group.members if member_id not in given]
@@ -334,13 +336,13 @@ class Membership:
             else:
                 self._rebalances.complete_sync(group, assignments, now_ms)
 
-        return Outcome(
+        return CoordinatorResult(
             None, [group_metadata_record(group, assignments, self._settings.group_value_version)], on_done=on_done
         )
 
     # ---- Heartbeat
 
-    def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> Outcome[HeartbeatResponse]:
+    def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> CoordinatorResult[HeartbeatResponse]:
         """Answers at once, without waiting for anything to be committed."""
         group = self._groups.get(request.group_id)
         if group is None:
@@ -351,11 +353,11 @@ class Membership:
         self._rebalances.start_session(group, group.members[request.member_id])
         is_rebalancing = group.state is GroupState.PREPARING_REBALANCE
         error = ErrorCode.REBALANCE_IN_PROGRESS if is_rebalancing else ErrorCode.NONE
-        return Outcome(HeartbeatResponse(error_code=error), saw=())
+        return CoordinatorResult(HeartbeatResponse(error_code=error), saw=())
 
     # ---- LeaveGroup
 
-    def leave(self, request: LeaveGroupRequest, now_ms: int) -> Outcome[LeaveGroupResponse]:
+    def leave(self, request: LeaveGroupRequest, now_ms: int) -> CoordinatorResult[LeaveGroupResponse]:
         """Removes members. `request` has the form of version 3 and later, with a list of them."""
         group = self._groups.get(request.group_id)
         members = [
@@ -369,7 +371,7 @@ class Membership:
         response = LeaveGroupResponse(members=members)
         left = [member.member_id for member in members if not member.error_code]
         if group is None or not left:
-            return Outcome(response, saw=(request.group_id,))
+            return CoordinatorResult(response, saw=(request.group_id,))
         removed = NOTHING
         if group.state in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             reasons = dict.fromkeys(identity.reason for identity in request.members if identity.reason)
@@ -377,7 +379,7 @@ class Membership:
             removed = self._rebalances.prepare_or_complete_join(group, why, now_ms)
         elif group.state is GroupState.PREPARING_REBALANCE:
             removed = self._rebalances.maybe_complete_join(group, now_ms)
-        return Outcome(response, removed.records, saw=(request.group_id,), on_done=removed.on_done)
+        return CoordinatorResult(response, removed.records, saw=(request.group_id,), on_done=removed.on_done)
 
     def _remove(self, group: ClassicGroup, identity: LeaveGroupRequest.MemberIdentity) -> ErrorCode:
         member_id = identity.member_id
@@ -401,18 +403,18 @@ class Membership:
         return ErrorCode.NONE
 
 
-def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> Outcome[None]:
+def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
     """Replies once the generation that the group was found in is committed. After a failover it may not be yet: if this
     coordinator failed too, another one would give the same generation to other members. Kafka replies at once."""
-    return Outcome(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
+    return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
 
 
-def _refuse_join(reply: JoinReply, member_id: str, error: ErrorCode) -> Outcome[None]:
+def _refuse_join(reply: JoinReply, member_id: str, error: ErrorCode) -> CoordinatorResult[None]:
     reply(JoinGroupResponse(error_code=error, member_id=member_id))
     return NOTHING
 
 
-def _refuse_sync(reply: SyncReply, error: ErrorCode) -> Outcome[None]:
+def _refuse_sync(reply: SyncReply, error: ErrorCode) -> CoordinatorResult[None]:
     reply(SyncGroupResponse(error_code=error))
     return NOTHING
 
@@ -431,7 +433,7 @@ def _protocols(request: JoinGroupRequest) -> Protocols:
     return tuple((each.name, each.metadata) for each in request.protocols)
 
 
-def _rebalance_timeout_ms(client: Client, request: JoinGroupRequest) -> int:
+def _rebalance_timeout_ms(client: ClientInfo, request: JoinGroupRequest) -> int:
     """Version 0 of the request has one timeout for sessions and rebalances."""
     return request.session_timeout_ms if client.api_version == 0 else request.rebalance_timeout_ms
 

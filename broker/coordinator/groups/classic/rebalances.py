@@ -20,7 +20,7 @@ from broker.coordinator.groups.classic.members import NO_ASSIGNMENT, ClassicMemb
 from broker.coordinator.groups.classic.records import group_metadata_record
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
 from protocol.errors import ErrorCode
 from protocol.messages.join_group import JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
@@ -32,7 +32,7 @@ REASON_MAX: Final = 500
 """So much is kept of the reason of a group's last rebalance. Clients write a part of it."""
 
 
-class Rebalances:
+class ClassicRebalancer:
     def __init__(
         self, groups: dict[str, ClassicGroup], settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
     ) -> None:
@@ -64,7 +64,7 @@ class Rebalances:
     def end_session(self, group: ClassicGroup, member_id: str) -> None:
         self._timers.cancel(_session_key(group.group_id, member_id))
 
-    def _expire(self, group_id: str, member_id: str, now_ms: int) -> Outcome[None]:
+    def _expire(self, group_id: str, member_id: str, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups.get(group_id)
         if group is None:
             return NOTHING
@@ -78,7 +78,7 @@ class Rebalances:
         logger.info("group %s: member %s has fallen silent and is removed", group_id, member_id)
         return self._remove_failed(group, member, now_ms)
 
-    def _remove_failed(self, group: ClassicGroup, member: ClassicMember, now_ms: int) -> Outcome[None]:
+    def _remove_failed(self, group: ClassicGroup, member: ClassicMember, now_ms: int) -> CoordinatorResult[None]:
         self.drop(group, member)
         if group.state in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return self.prepare_or_complete_join(group, f"member {member.member_id} has fallen silent", now_ms)
@@ -90,19 +90,19 @@ class Rebalances:
         group.answer_sync(member, SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
 
-    def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> Outcome[None]:
+    def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         if group.state is GroupState.PREPARING_REBALANCE and group.has_all_members_joined:
             return self._complete_join(group, now_ms)
         return NOTHING
 
     # ---- join phase
 
-    def prepare_or_complete_join(self, group: ClassicGroup, reason: str, now_ms: int) -> Outcome[None]:
+    def prepare_or_complete_join(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.can_transition_to(GroupState.PREPARING_REBALANCE):
             return self.prepare(group, reason, now_ms)
         return self.maybe_complete_join(group, now_ms)
 
-    def prepare(self, group: ClassicGroup, reason: str, now_ms: int) -> Outcome[None]:
+    def prepare(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.state is GroupState.COMPLETING_REBALANCE:
             self.reset_assignments(group, ErrorCode.REBALANCE_IN_PROGRESS)
         self._end_sync_phase(group)
@@ -125,14 +125,14 @@ class Rebalances:
         self._schedule_end_of_join(group)
         return NOTHING
 
-    def maybe_complete_join(self, group: ClassicGroup, now_ms: int) -> Outcome[None]:
+    def maybe_complete_join(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         """Ends the join phase if all members have joined. The initial rebalance always waits for its delay."""
         if group.previous_state is GroupState.EMPTY:
             return NOTHING
         return self._complete_join_if_all_joined(group, now_ms)
 
     def _delay_initial(self, group_id: str, delay_ms: int, remaining_ms: int) -> None:
-        def on_delay(now_ms: int) -> Outcome[None]:
+        def on_delay(now_ms: int) -> CoordinatorResult[None]:
             group = self._groups.get(group_id)
             if group is None:
                 return NOTHING
@@ -148,13 +148,13 @@ class Rebalances:
     def _schedule_end_of_join(self, group: ClassicGroup) -> None:
         group_id = group.group_id
 
-        def on_timeout(now_ms: int) -> Outcome[None]:
+        def on_timeout(now_ms: int) -> CoordinatorResult[None]:
             found = self._groups.get(group_id)
             return NOTHING if found is None else self._complete_join(found, now_ms)
 
         self._timers.schedule(_join_key(group_id), group.rebalance_timeout_ms, on_timeout)
 
-    def _complete_join(self, group: ClassicGroup, now_ms: int) -> Outcome[None]:
+    def _complete_join(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         self._timers.cancel(_join_key(group.group_id))
         self._remove_absent(group)
         if not group.elect_joined_leader() and group.members:
@@ -180,13 +180,13 @@ class Rebalances:
         if absent:
             logger.info("group %s: %s have not rejoined and are removed", group.group_id, ", ".join(absent))
 
-    def _record_empty(self, group: ClassicGroup) -> Outcome[None]:
+    def _record_empty(self, group: ClassicGroup) -> CoordinatorResult[None]:
         """Records that the group is empty, and since when: its offsets expire by that. Until it is recorded, a failover
         would bring the generation before back, whose members have to time out."""
         generation_id = group.generation_id
         logger.info("group %s: generation %d is empty", group.group_id, generation_id)
 
-        def again(now_ms: int) -> Outcome[None]:
+        def again(now_ms: int) -> CoordinatorResult[None]:
             is_same = self._groups.get(group.group_id) is group and group.generation_id == generation_id
             return self._record_empty(group) if is_same and group.is_empty else NOTHING
 
@@ -195,7 +195,9 @@ class Rebalances:
                 logger.warning("group %s: could not record that it is empty: %s", group.group_id, error.name)
                 self._timers.schedule(("record-empty", group.group_id), RECORD_RETRY_MS, again)
 
-        return Outcome(None, [group_metadata_record(group, {}, self._settings.group_value_version)], on_done=on_done)
+        return CoordinatorResult(
+            None, [group_metadata_record(group, {}, self._settings.group_value_version)], on_done=on_done
+        )
 
     def _answer_joins(self, group: ClassicGroup) -> None:
         logger.info("group %s: generation %d has %d members", group.group_id, group.generation_id, len(group.members))
@@ -222,7 +224,7 @@ class Rebalances:
         group.pending_sync_members.clear()
         self._timers.cancel(_sync_key(group.group_id))
 
-    def _expire_sync(self, group_id: str, generation_id: int, now_ms: int) -> Outcome[None]:
+    def _expire_sync(self, group_id: str, generation_id: int, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups.get(group_id)
         if group is None or group.generation_id != generation_id or not group.pending_sync_members:
             return NOTHING

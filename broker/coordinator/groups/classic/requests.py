@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.errors import operation_error
 from broker.coordinator.groups.group_shards import GroupShards
-from broker.coordinator.runtime.answers import Answer, answer_of
+from broker.coordinator.runtime.results import Answer, answer_of
 from broker.environment.deferred import Deferred
 from protocol.errors import ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -22,7 +22,7 @@ class ClassicRequests:
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
 
-    def join(self, client: Client, request: JoinGroupRequest) -> Answer[JoinGroupResponse]:
+    def join(self, client: ClientInfo, request: JoinGroupRequest) -> Answer[JoinGroupResponse]:
         settings = self._shards.settings
         refusal = self._shards.refusal(request.group_id)
         if not refusal and not (

@@ -15,18 +15,18 @@ from msgspec.structs import replace
 from broker.coordinator.groups.classic.members import JoinReply, SyncReply
 from broker.coordinator.groups.classic.membership import MEMBER_ID_REQUIRED_VERSION
 from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
-from broker.coordinator.groups.consumer.members import ClassicSide, ConsumerMember
+from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.consumer.migration import assignment_for, read_subscription, reported_by
-from broker.coordinator.groups.consumer.rebalances import Change, Rebalances
-from broker.coordinator.groups.consumer.sessions import Sessions
+from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
+from broker.coordinator.groups.consumer.sessions import ConsumerSessions
 from broker.coordinator.groups.modern.members import MemberState
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.errors import append_error
-from broker.coordinator.runtime.shard import NOTHING, Outcome
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -41,9 +41,9 @@ class ClassicMembers:
     def __init__(
         self,
         groups: Mapping[str, ConsumerGroup],
-        topics: Topics,
-        rebalances: Rebalances,
-        sessions: Sessions,
+        topics: TopicMetadataCache,
+        rebalances: ConsumerRebalancer,
+        sessions: ConsumerSessions,
         settings: GroupSettings,
         new_id: Callable[[], str],
     ) -> None:
@@ -56,7 +56,9 @@ class ClassicMembers:
 
     # ---- JoinGroup
 
-    def join(self, client: Client, request: JoinGroupRequest, reply: JoinReply, now_ms: int) -> Outcome[None]:
+    def join(
+        self, client: ClientInfo, request: JoinGroupRequest, reply: JoinReply, now_ms: int
+    ) -> CoordinatorResult[None]:
         group = self._groups[request.group_id]
         member_id = request.member_id or self._new_id()
         try:
@@ -83,11 +85,11 @@ class ClassicMembers:
         self,
         group: ConsumerGroup,
         member_id: str,
-        client: Client,
+        client: ClientInfo,
         request: JoinGroupRequest,
         reply: JoinReply,
         now_ms: int,
-    ) -> Outcome[None]:
+    ) -> CoordinatorResult[None]:
         new: list[CoordinatorRecord] = []
         before, present = self._member(group, member_id, request, new)
         try:
@@ -104,12 +106,12 @@ class ClassicMembers:
             topics=frozenset(subscription.topics),
             pattern="",
             rebalance_timeout_ms=request.session_timeout_ms if timeout_ms == -1 else timeout_ms,
-            classic=ClassicSide(
+            classic=ClassicMemberMetadata(
                 request.session_timeout_ms, tuple((each.name, each.metadata) for each in request.protocols)
             ),
         )
         reported = reported_by(subscription, self._topics)
-        member = self._rebalances.go_on(group, Change(before, after, present), reported, now_ms, new)
+        member = self._rebalances.go_on(group, MemberUpdate(before, after, present), reported, now_ms, new)
         response = JoinGroupResponse(
             member_id=member_id,
             generation_id=member.epoch,
@@ -126,7 +128,7 @@ class ClassicMembers:
             self._sessions.downgrade_if_due(group.group_id)
             reply(response)
 
-        return Outcome(None, new, saw=(group.group_id,), on_done=on_done)
+        return CoordinatorResult(None, new, saw=(group.group_id,), on_done=on_done)
 
     def _member(
         self, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, new: list[CoordinatorRecord]
@@ -146,7 +148,7 @@ class ClassicMembers:
 
     # ---- SyncGroup
 
-    def sync(self, request: SyncGroupRequest, reply: SyncReply, now_ms: int) -> Outcome[None]:
+    def sync(self, request: SyncGroupRequest, reply: SyncReply, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups[request.group_id]
         try:
             member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
@@ -175,18 +177,18 @@ class ClassicMembers:
                 self._sessions.prolong(group.group_id, member)
             reply(SyncGroupResponse(error_code=append_error(error)) if error else response)
 
-        return Outcome(None, saw=(group.group_id,), on_done=on_done)
+        return CoordinatorResult(None, saw=(group.group_id,), on_done=on_done)
 
     # ---- Heartbeat
 
-    def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> Outcome[HeartbeatResponse]:
+    def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> CoordinatorResult[HeartbeatResponse]:
         group = self._groups[request.group_id]
         member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
         self._sessions.prolong(group.group_id, member)
         if not (_is_rebalancing(group, member) or self._needs_assignment(group)):
-            return Outcome(HeartbeatResponse(), saw=())
+            return CoordinatorResult(HeartbeatResponse(), saw=())
         self._sessions.await_join(group.group_id, member)
-        return Outcome(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
+        return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
         """Whether there is something new, and no member of the new protocol whose heartbeat would see to it. Kafka
@@ -208,7 +210,7 @@ class ClassicMembers:
 
     # ---- LeaveGroup
 
-    def leave(self, request: LeaveGroupRequest, now_ms: int) -> Outcome[LeaveGroupResponse]:
+    def leave(self, request: LeaveGroupRequest, now_ms: int) -> CoordinatorResult[LeaveGroupResponse]:
         group = self._groups[request.group_id]
         leaving: dict[str, ConsumerMember] = {}
         response = LeaveGroupResponse()
@@ -228,7 +230,7 @@ class ClassicMembers:
                 )
             )
         if not leaving:
-            return Outcome(response, saw=(group.group_id,))
+            return CoordinatorResult(response, saw=(group.group_id,))
         return self._sessions.remove(group, leaving.values(), response)
 
 

@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.records import group_tombstones, replacement
-from broker.coordinator.groups.group import GroupKind
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
 from broker.coordinator.groups.modern.members import JOINING_EPOCH
 from broker.coordinator.groups.modern.modern_group import ModernGroup
-from broker.coordinator.groups.modern.tally import Tally
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
@@ -43,18 +43,18 @@ NOT_RESOLVED: Final = ResolvedPattern(frozenset(), -1, 0)
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember, Partitions]):
-    def __init__(self, group_id: str, topics: Topics, settings: GroupSettings) -> None:
+    def __init__(self, group_id: str, topics: TopicMetadataCache, settings: GroupSettings) -> None:
         super().__init__(group_id)
         self._settings = settings
         self._all_topics = topics
         self.owners: dict[Uuid, dict[int, str]] = {}
         """The member that has a partition, or has not given it up yet."""
         self.patterns: dict[str, ResolvedPattern] = {}
-        self.pattern_subscribers = Tally()
-        self.assignors = Tally()
+        self.pattern_subscribers = ReferenceCounts()
+        self.assignors = ReferenceCounts()
         self.classic_count = 0
         """The number of members that use the classic protocol."""
-        self.classic_protocols = Tally()
+        self.classic_protocols = ReferenceCounts()
         self.has_partition_metadata = False
         """Whether there is a record of the topics, as Apache Kafka before 4.1 has written it."""
 
@@ -127,8 +127,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     # ---- what it is
 
     @property
-    def kind(self) -> GroupKind:
-        return GroupKind.CONSUMER
+    def kind(self) -> GroupType:
+        return GroupType.CONSUMER
 
     @property
     def protocol_type(self) -> str:
@@ -153,7 +153,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         before = before or _NOBODY
         if before.assignor == after.assignor:
             return self.preferred_assignor(default)
-        wanted = Tally(self.assignors)
+        wanted = ReferenceCounts(self.assignors)
         wanted.add(after.assignors)
         wanted.remove(before.assignors)
         return _most_wanted(wanted, default)
@@ -163,7 +163,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         is both."""
         if come is not None and _is_same_subscription(gone, come, self):
             return self.topics
-        names, patterns = Tally(self.subscribers), Tally(self.pattern_subscribers)
+        names, patterns = ReferenceCounts(self.subscribers), ReferenceCounts(self.pattern_subscribers)
         if come is not None:
             names.add(come.topics)
             patterns.add(come.patterns)

@@ -9,18 +9,18 @@ from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
 from broker.coordinator.groups.consumer.classic_members import ClassicMembers
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup, ResolvedPattern
 from broker.coordinator.groups.consumer.description import DescribedGroup, described_group
-from broker.coordinator.groups.consumer.heartbeats import Heartbeats
+from broker.coordinator.groups.consumer.heartbeats import ConsumerHeartbeats
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.pattern_search import PatternSearches
-from broker.coordinator.groups.consumer.rebalances import Rebalances
+from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer
 from broker.coordinator.groups.consumer.records import RECORD_TYPES, with_assignment, with_metadata
-from broker.coordinator.groups.consumer.sessions import Sessions
+from broker.coordinator.groups.consumer.sessions import ConsumerSessions
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.assignments import partitions_of
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.coordinator.group import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,
@@ -45,7 +45,7 @@ class ConsumerGroups:
         self,
         all_groups: Groups,
         unsettled: set[str],
-        topics: Topics,
+        topics: TopicMetadataCache,
         settings: GroupSettings,
         timers: ShardTimers,
         new_id: Callable[[], str],
@@ -58,11 +58,11 @@ class ConsumerGroups:
         self._topics = topics
         self._settings = settings
         assignors = {name: ASSIGNORS[name] for name in settings.consumer_assignors}
-        self.rebalances = Rebalances(assignors, topics, settings, counters)
-        self.sessions = Sessions(self.groups, unsettled, topics, settings, timers)
+        self.rebalances = ConsumerRebalancer(assignors, topics, settings, counters)
+        self.sessions = ConsumerSessions(self.groups, unsettled, topics, settings, timers)
         self.classic_members = ClassicMembers(self.groups, topics, self.rebalances, self.sessions, settings, new_id)
         patterns = PatternSearches(self.groups, topics, settings, timers)
-        self.heartbeats = Heartbeats(
+        self.heartbeats = ConsumerHeartbeats(
             self.groups, all_groups, self._new_group, topics, self.rebalances, self.sessions, patterns, settings, new_id
         )
 
@@ -103,7 +103,7 @@ class ConsumerGroups:
 
     # ---- requests
 
-    def describe(self, group_ids: Iterable[str]) -> Outcome[list[DescribedGroup]]:
+    def describe(self, group_ids: Iterable[str]) -> CoordinatorResult[list[DescribedGroup]]:
         described = []
         for group_id in group_ids:
             group = self.groups.get(group_id)
@@ -114,7 +114,7 @@ class ConsumerGroups:
             error = ErrorCode.GROUP_ID_NOT_FOUND if group_id else ErrorCode.INVALID_GROUP_ID
             message = f"Group {group_id} {what}." if group_id else None
             described.append(DescribedGroup(group_id=group_id, error_code=error, error_message=message))
-        return Outcome(described, saw=tuple(group.group_id for group in described))
+        return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
 
     # ---- the shard's life
 

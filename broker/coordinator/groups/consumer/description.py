@@ -8,7 +8,7 @@ from typing import Final
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from protocol.coordinator.partitioning import table_position
 from protocol.ids import Uuid
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeResponse
@@ -19,7 +19,7 @@ CLASSIC_MEMBER: Final = 0
 CONSUMER_MEMBER: Final = 1
 
 
-def described_group(group: ConsumerGroup, default_assignor: str, topics: Topics) -> DescribedGroup:
+def described_group(group: ConsumerGroup, default_assignor: str, topics: TopicMetadataCache) -> DescribedGroup:
     return DescribedGroup(
         group_id=group.group_id,
         group_state=group.state_name,
@@ -33,7 +33,7 @@ def described_group(group: ConsumerGroup, default_assignor: str, topics: Topics)
 
 
 def _described_member(
-    group: ConsumerGroup, member: ConsumerMember, topics: Topics
+    group: ConsumerGroup, member: ConsumerMember, topics: TopicMetadataCache
 ) -> ConsumerGroupDescribeResponse.Member:
     return ConsumerGroupDescribeResponse.Member(
         member_id=member.member_id,
@@ -50,7 +50,9 @@ def _described_member(
     )
 
 
-def _assignment(topics: Topics, *assigned: Mapping[Uuid, Collection[int]]) -> ConsumerGroupDescribeResponse.Assignment:
+def _assignment(
+    topics: TopicMetadataCache, *assigned: Mapping[Uuid, Collection[int]]
+) -> ConsumerGroupDescribeResponse.Assignment:
     """Returns the partitions of those topics that exist."""
     listed = []
     for topic_id in sorted({topic_id for each in assigned for topic_id in each}):

@@ -13,20 +13,20 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.migration import check_upgrade, records_of, upgraded
 from broker.coordinator.groups.consumer.pattern_search import Hidden, PatternSearches
-from broker.coordinator.groups.consumer.rebalances import Change, Rebalances
-from broker.coordinator.groups.consumer.sessions import Sessions
+from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
+from broker.coordinator.groups.consumer.sessions import ConsumerSessions
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.assignments import OwnedPartitions, are_within, listed_as
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH, STATIC_LEAVING_EPOCH
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
@@ -34,15 +34,15 @@ from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatReq
 logger = logging.getLogger(__name__)
 
 
-class Heartbeats:
+class ConsumerHeartbeats:
     def __init__(
         self,
         groups: dict[str, ConsumerGroup],
         all_groups: Groups,
         new_group: Callable[[str], ConsumerGroup],
-        topics: Topics,
-        rebalances: Rebalances,
-        sessions: Sessions,
+        topics: TopicMetadataCache,
+        rebalances: ConsumerRebalancer,
+        sessions: ConsumerSessions,
         patterns: PatternSearches,
         settings: GroupSettings,
         new_id: Callable[[], str],
@@ -59,8 +59,8 @@ class Heartbeats:
         self._new_id = new_id
 
     def heartbeat(
-        self, client: Client, request: ConsumerGroupHeartbeatRequest, hidden: Hidden, now_ms: int
-    ) -> Outcome[ConsumerGroupHeartbeatResponse]:
+        self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden, now_ms: int
+    ) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
         if request.member_epoch < JOINING_EPOCH:
             return self._leave(request)
         new: list[CoordinatorRecord] = []
@@ -68,7 +68,7 @@ class Heartbeats:
         group.check_room(request.member_id, request.instance_id, self._settings.consumer_group_size_max)
         member_id = request.member_id or self._new_id()
         before, present = self._member(group, member_id, request, new)
-        change = Change(before, _updated(before, client, request), present)
+        change = MemberUpdate(before, _updated(before, client, request), present)
         self._patterns.check(group, change.after.pattern)
         member = self._rebalances.go_on(group, change, request.topic_partitions, now_ms, new)
         self._sessions.prolong(group.group_id, member)
@@ -82,7 +82,7 @@ class Heartbeats:
         )
         if _is_full(request) or member.assigned != before.assigned:
             response.assignment = _assignment(member.assigned)
-        return Outcome(response, new, saw=(group.group_id,))
+        return CoordinatorResult(response, new, saw=(group.group_id,))
 
     # ---- the group
 
@@ -161,7 +161,7 @@ class Heartbeats:
 
     # ---- leaving
 
-    def _leave(self, request: ConsumerGroupHeartbeatRequest) -> Outcome[ConsumerGroupHeartbeatResponse]:
+    def _leave(self, request: ConsumerGroupHeartbeatRequest) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
         group = self._groups.get(request.group_id)
         if group is None:
             raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} is not a consumer group.")
@@ -176,10 +176,10 @@ class Heartbeats:
             assigned={topic_id: dict.fromkeys(partitions, 0) for topic_id, partitions in member.assigned.items()},
             revoking={},
         )
-        return Outcome(response, [records.current_record(group.group_id, away)], saw=(group.group_id,))
+        return CoordinatorResult(response, [records.current_record(group.group_id, away)], saw=(group.group_id,))
 
 
-def _updated(member: ConsumerMember, client: Client, request: ConsumerGroupHeartbeatRequest) -> ConsumerMember:
+def _updated(member: ConsumerMember, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> ConsumerMember:
     """Returns the member with what the request says. Most requests say nothing."""
     names, pattern, timeout_ms = (
         request.subscribed_topic_names,

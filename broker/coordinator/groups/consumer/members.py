@@ -18,7 +18,7 @@ from protocol.ids import Uuid
 _NONE: Final[Mapping[int, int]] = {}
 
 
-class ClassicSide(NamedTuple):
+class ClassicMemberMetadata(NamedTuple):
     """What a member of the classic protocol has told in its JoinGroup."""
 
     session_timeout_ms: int
@@ -32,7 +32,7 @@ class ConsumerMember(ModernMember, frozen=True, kw_only=True):
     assignor: str | None = None
     revoking: OwnedPartitions = msgspec.field(default_factory=dict)
     """What it has to give up, and may still use."""
-    classic: ClassicSide | None = None
+    classic: ClassicMemberMetadata | None = None
 
     @property
     def patterns(self) -> tuple[str, ...]:

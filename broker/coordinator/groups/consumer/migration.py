@@ -18,10 +18,10 @@ from broker.coordinator.groups.classic.records import group_metadata_record
 from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
-from broker.coordinator.groups.consumer.members import ClassicSide, ConsumerMember
+from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, DecodeError, ErrorCode
@@ -46,7 +46,9 @@ def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
         raise _cannot_upgrade(group, reason)
 
 
-def upgraded(group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], topics: Topics) -> ConsumerGroup:
+def upgraded(
+    group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], topics: TopicMetadataCache
+) -> ConsumerGroup:
     """Returns the consumer group with the members of a classic one, and what these have."""
     result = new_group(group.group_id)
     result.epoch = result.assignment_epoch = group.generation_id
@@ -71,7 +73,7 @@ def upgraded(group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], top
                     for topic_id, partitions in assigned.items()
                 },
                 rebalance_timeout_ms=member.rebalance_timeout_ms,
-                classic=ClassicSide(member.session_timeout_ms, member.protocols),
+                classic=ClassicMemberMetadata(member.session_timeout_ms, member.protocols),
             )
         )
     result.metadata_hash = result.hash_of(result.topics, topics)
@@ -79,7 +81,7 @@ def upgraded(group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], top
 
 
 def _read_member(
-    group: ClassicGroup, member: ClassicMember, topics: Topics
+    group: ClassicGroup, member: ClassicMember, topics: TopicMetadataCache
 ) -> tuple[ConsumerProtocolSubscription, Partitions]:
     metadata = member.metadata(group.protocol_name or "")
     subscription = read_subscription(member.protocols[0][1] if metadata is None else metadata)
@@ -123,7 +125,7 @@ def may_downgrade(group: ConsumerGroup, settings: GroupSettings) -> bool:
     return is_classic and settings.may_downgrade and len(group.members) <= settings.group_size_max
 
 
-def downgraded(group: ConsumerGroup, topics: Topics, version: int, now_ms: int) -> list[CoordinatorRecord]:
+def downgraded(group: ConsumerGroup, topics: TopicMetadataCache, version: int, now_ms: int) -> list[CoordinatorRecord]:
     """Returns the records that make a classic group of a consumer group whose members all use the classic protocol."""
     classic = ClassicGroup(group.group_id, now_ms)
     classic.generation_id = group.epoch
@@ -158,7 +160,7 @@ def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription:
 
 
 def reported_by(
-    subscription: ConsumerProtocolSubscription, topics: Topics
+    subscription: ConsumerProtocolSubscription, topics: TopicMetadataCache
 ) -> list[ConsumerGroupHeartbeatRequest.TopicPartitions]:
     """Returns what a classic member says that it has. One that gives everything up before it joins says nothing."""
     owned = _by_id(subscription.owned_partitions, topics)
@@ -168,7 +170,9 @@ def reported_by(
     ]
 
 
-def assignment_for(member: ConsumerMember, partitions: Mapping[Uuid, Iterable[int]], topics: Topics) -> bytes:
+def assignment_for(
+    member: ConsumerMember, partitions: Mapping[Uuid, Iterable[int]], topics: TopicMetadataCache
+) -> bytes:
     """Returns partitions in the form that a classic member reads, in the version of its own subscription."""
     assert member.classic is not None
     _, version = decode_versioned(ConsumerProtocolSubscription, member.classic.protocols[0][1], allow_newer=True)
@@ -184,7 +188,7 @@ def assignment_for(member: ConsumerMember, partitions: Mapping[Uuid, Iterable[in
 
 def _by_id(
     listed: Iterable[ConsumerProtocolAssignment.TopicPartition | ConsumerProtocolSubscription.TopicPartition],
-    topics: Topics,
+    topics: TopicMetadataCache,
 ) -> Partitions:
     by_name = topics.image.by_name
     return {by_name[each.topic].id: frozenset(each.partitions) for each in listed if each.topic in by_name}

@@ -14,10 +14,10 @@ from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import NOT_RESOLVED, ConsumerGroup
-from broker.coordinator.groups.modern.tally import Tally
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.patterns.pattern import Pattern
@@ -36,7 +36,11 @@ REFRESH_MIN_MS: Final = 10_000
 
 class PatternSearches:
     def __init__(
-        self, groups: Mapping[str, ConsumerGroup], topics: Topics, settings: GroupSettings, timers: ShardTimers
+        self,
+        groups: Mapping[str, ConsumerGroup],
+        topics: TopicMetadataCache,
+        settings: GroupSettings,
+        timers: ShardTimers,
     ) -> None:
         self._groups = groups
         self._topics = topics
@@ -74,12 +78,12 @@ class PatternSearches:
             return True
         return age_ms > REFRESH_MIN_MS and last.metadata_offset < self._topics.created_offset
 
-    def _begin(self, group_id: str, hidden: Hidden, now_ms: int) -> Outcome[None]:
+    def _begin(self, group_id: str, hidden: Hidden, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups.get(group_id)
         texts = [] if group is None else list(group.pattern_subscribers)
         search = _Search(texts, list(self._topics.image.by_name), self._topics.offset)
 
-        def go_on(now_ms: int) -> Outcome[None]:
+        def go_on(now_ms: int) -> CoordinatorResult[None]:
             if search.has_more():
                 self._timers.schedule(_key(group_id), 0, go_on)
                 return NOTHING
@@ -88,14 +92,14 @@ class PatternSearches:
 
         return go_on(now_ms)
 
-    def _record(self, group_id: str, search: _Search, hidden: Hidden, now_ms: int) -> Outcome[None]:
+    def _record(self, group_id: str, search: _Search, hidden: Hidden, now_ms: int) -> CoordinatorResult[None]:
         """Records what was found, and begins the next epoch of the group if that is something new."""
         group = self._groups.get(group_id)
         if group is None:
             return NOTHING
         unseen = hidden(frozenset().union(*search.found.values()))
         new: list[CoordinatorRecord] = []
-        names = Tally(group.subscribers)
+        names = ReferenceCounts(group.subscribers)
         is_new = False
         for text, matched in search.found.items():
             if text not in group.pattern_subscribers:
@@ -108,7 +112,7 @@ class PatternSearches:
         metadata_hash = group.hash_of(frozenset(names), self._topics)
         if is_new or metadata_hash != group.metadata_hash:
             new.append(records.epoch_record(group_id, group.epoch + 1, metadata_hash))
-        return Outcome(None, new)
+        return CoordinatorResult(None, new)
 
 
 class _Search:

@@ -15,18 +15,18 @@ from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.assignors.assignment import Assignor
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
-from broker.coordinator.groups.consumer.reconciliation import Reported, Target, reconciled
+from broker.coordinator.groups.consumer.reconciliation import Reported, TargetAssignment, reconciled
 from broker.coordinator.groups.consumer.target import target_assignment
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
 
 logger = logging.getLogger(__name__)
 
 
-class Change(NamedTuple):
+class MemberUpdate(NamedTuple):
     """The next state of a member, as far as its request says it."""
 
     before: ConsumerMember
@@ -44,9 +44,13 @@ class Change(NamedTuple):
         return self.before.pattern != self.after.pattern
 
 
-class Rebalances:
+class ConsumerRebalancer:
     def __init__(
-        self, assignors: Mapping[str, Assignor], topics: Topics, settings: GroupSettings, counters: GroupCounters
+        self,
+        assignors: Mapping[str, Assignor],
+        topics: TopicMetadataCache,
+        settings: GroupSettings,
+        counters: GroupCounters,
     ) -> None:
         """The first of the `assignors` is for groups whose members ask for none."""
         self.assignors = assignors
@@ -56,7 +60,7 @@ class Rebalances:
         self._counters = counters
 
     def go_on(
-        self, group: ConsumerGroup, change: Change, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
+        self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
         """Returns the member in its next state. The records of all that has changed go to `new`."""
         before, after, _ = change
@@ -81,7 +85,7 @@ class Rebalances:
             new.append(records.current_record(group.group_id, member))
         return member
 
-    def _next_epoch(self, group: ConsumerGroup, change: Change, now_ms: int, new: list[CoordinatorRecord]) -> int:
+    def _next_epoch(self, group: ConsumerGroup, change: MemberUpdate, now_ms: int, new: list[CoordinatorRecord]) -> int:
         """Begins the next epoch if the subscriptions, the wanted assignor or the topics have changed. For a pattern
         whose topics are not known yet, that is done once they are."""
         present, after = change.present, change.after
@@ -104,13 +108,13 @@ class Rebalances:
         return group.epoch + 1
 
     def _target(
-        self, group: ConsumerGroup, change: Change, epoch: int, now_ms: int, new: list[CoordinatorRecord]
-    ) -> Target:
+        self, group: ConsumerGroup, change: MemberUpdate, epoch: int, now_ms: int, new: list[CoordinatorRecord]
+    ) -> TargetAssignment:
         member, present = change.after, change.present
         interval_ms = self._settings.timings(group.group_id).assignment_interval_ms
         if group.assignment_epoch >= epoch or not group.may_assign(now_ms, interval_ms):
             partitions = NOTHING_ASSIGNED if present is None else group.target.get(present.member_id, NOTHING_ASSIGNED)
-            return Target(group.assignment_epoch, partitions)
+            return TargetAssignment(group.assignment_epoch, partitions)
         name = group.preferred_assignor_after(present, member, self.default_assignor)
         assignor = self.assignors.get(name) or self.assignors[self.default_assignor]
         assigned = target_assignment(group, member, assignor, self._topics)
@@ -125,10 +129,10 @@ class Rebalances:
             len(changed),
             assignor.name,
         )
-        return Target(epoch, assigned[member.member_id])
+        return TargetAssignment(epoch, assigned[member.member_id])
 
 
-def _why(change: Change) -> str:
+def _why(change: MemberUpdate) -> str:
     member = change.after.client_id
     if change.present is None:
         return f"{member} joins"

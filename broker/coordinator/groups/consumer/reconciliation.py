@@ -22,14 +22,14 @@ Reported: TypeAlias = Sequence[TopicPartitions] | None
 """What a member says that it has. None if it says nothing of it."""
 
 
-class Target(NamedTuple):
+class TargetAssignment(NamedTuple):
     epoch: int
     partitions: Partitions
 
 
 def reconciled(
     member: ConsumerMember,
-    target: Target,
+    target: TargetAssignment,
     reported: Reported,
     subscribed: Callable[[], Collection[Uuid]],
     owners: Mapping[Uuid, Mapping[int, str]],
@@ -57,7 +57,7 @@ def reconciled(
 
 def _next(
     member: ConsumerMember,
-    target: Target,
+    target: TargetAssignment,
     reported: Reported,
     subscribed: Collection[Uuid],
     owners: Mapping[Uuid, Mapping[int, str]],

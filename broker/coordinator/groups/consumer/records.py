@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.consumer.members import ClassicSide, ConsumerMember
+from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions, listed_as
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH, MemberState
 from protocol.coordinator.group import (
@@ -171,7 +171,7 @@ def with_metadata(member: ConsumerMember, value: ConsumerGroupMemberMetadataValu
     classic = None
     if stored is not None:
         protocols = tuple((each.name, each.metadata) for each in stored.supported_protocols)
-        classic = ClassicSide(stored.session_timeout_ms, protocols)
+        classic = ClassicMemberMetadata(stored.session_timeout_ms, protocols)
     return replace(
         member,
         instance_id=value.instance_id,

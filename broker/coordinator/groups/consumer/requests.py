@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer.pattern_search import Hidden
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
-from broker.coordinator.runtime.answers import Answer
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeResponse
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
@@ -27,7 +27,7 @@ class ConsumerRequests:
         self._shards = shards
 
     def heartbeat(
-        self, client: Client, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
+        self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
     ) -> Answer[ConsumerGroupHeartbeatResponse]:
         """`hidden` returns those of some topics that the sender may not see."""
         if not self._shards.is_active:
@@ -37,12 +37,12 @@ class ConsumerRequests:
         except ApiError as error:
             return _refused(error)
 
-        def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[ConsumerGroupHeartbeatResponse]:
+        def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
             return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
 
         return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _refused)
 
-    def _check(self, client: Client, request: ConsumerGroupHeartbeatRequest) -> None:
+    def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
         """Raises ApiError for a request that makes no sense, whatever its group is."""
         mistake = _mistake(request, client.api_version)
         if mistake is not None:

@@ -20,10 +20,10 @@ from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.migration import downgraded, may_downgrade
-from broker.coordinator.groups.modern.deadlines import REVOCATION, SESSION, Deadlines
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.deadlines import REVOCATION, SESSION, MemberDeadlines
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 
@@ -35,12 +35,12 @@ _JOIN: Final = "join"
 _SYNC: Final = "sync"
 
 
-class Sessions:
+class ConsumerSessions:
     def __init__(
         self,
         groups: Mapping[str, ConsumerGroup],
         unsettled: set[str],
-        topics: Topics,
+        topics: TopicMetadataCache,
         settings: GroupSettings,
         timers: ShardTimers,
     ) -> None:
@@ -49,7 +49,7 @@ class Sessions:
         self._topics = topics
         self._settings = settings
         self._timers = timers
-        self._deadlines = Deadlines("consumer", groups, timers, self._expire)
+        self._deadlines = MemberDeadlines("consumer", groups, timers, self._expire)
         self._joining: set[tuple[str, str]] = set()
         """The groups and ids of members that were told to join. Being told again does not give them more time."""
 
@@ -89,12 +89,12 @@ class Sessions:
     def end_sync(self, group_id: str, member: ConsumerMember) -> None:
         self._deadlines.cancel(group_id, member.member_id, _SYNC)
 
-    def _expire(self, group: ConsumerGroup, member_id: str, reason: str) -> Outcome[None]:
+    def _expire(self, group: ConsumerGroup, member_id: str, reason: str) -> CoordinatorResult[None]:
         return self.remove(group, [group.members[member_id]], None, reason)
 
     def remove(
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, reason: str = "has left"
-    ) -> Outcome[T]:
+    ) -> CoordinatorResult[T]:
         """Removes members, which begins the next epoch. If that cannot be recorded, their sessions begin anew."""
         group_id = group.group_id
         new: list[CoordinatorRecord] = []
@@ -118,7 +118,7 @@ class Sessions:
                     self.prolong(group_id, member)
             self.downgrade_if_due(group_id)
 
-        return Outcome(reply, new, saw=(group_id,), on_done=on_done)
+        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
 
     def _end(self, group_id: str, member_id: str) -> None:
         self._joining.discard((group_id, member_id))
@@ -132,7 +132,7 @@ class Sessions:
         if group is not None and may_downgrade(group, self._settings):
             self._timers.schedule(("consumer-downgrade", group_id), 0, lambda now_ms: self._downgrade(group_id, now_ms))
 
-    def _downgrade(self, group_id: str, now_ms: int) -> Outcome[None]:
+    def _downgrade(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         group = self._groups.get(group_id)
         if group is None or not may_downgrade(group, self._settings):
             return NOTHING
@@ -140,4 +140,4 @@ class Sessions:
         if group.state_name != "Stable":
             self._unsettled.add(group_id)
         new = downgraded(group, self._topics, self._settings.group_value_version, now_ms)
-        return Outcome(None, new, on_done=lambda error, now_ms: self._unsettled.discard(group_id))
+        return CoordinatorResult(None, new, on_done=lambda error, now_ms: self._unsettled.discard(group_id))

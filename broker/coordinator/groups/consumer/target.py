@@ -10,12 +10,12 @@ from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from protocol.ids import Uuid
 
 
 def target_assignment(
-    group: ConsumerGroup, updated: ConsumerMember, assignor: Assignor, topics: Topics
+    group: ConsumerGroup, updated: ConsumerMember, assignor: Assignor, topics: TopicMetadataCache
 ) -> dict[str, Partitions]:
     """Returns the partitions of all members, with one of them in its next state. Members without any are in it, too.
 
@@ -45,7 +45,7 @@ def target_assignment(
 class _Subscriptions:
     """The topics that members subscribe to, by id. Most members of a group have the same."""
 
-    def __init__(self, group: ConsumerGroup, topics: Topics) -> None:
+    def __init__(self, group: ConsumerGroup, topics: TopicMetadataCache) -> None:
         self._group = group
         self._topics = topics
         self._ids: dict[tuple[frozenset[str], str], frozenset[Uuid]] = {}

@@ -11,7 +11,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.groups.modern.members import MemberState, MemberWithEpoch
 from broker.coordinator.groups.modern.modern_group import GroupWithEpochs
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 
 logger = logging.getLogger(__name__)
 
@@ -21,9 +21,13 @@ SESSION: Final = "session"
 REVOCATION: Final = "revocation"
 
 
-class Deadlines(Generic[G]):
+class MemberDeadlines(Generic[G]):
     def __init__(
-        self, kind: str, groups: Mapping[str, G], timers: ShardTimers, remove: Callable[[G, str, str], Outcome[None]]
+        self,
+        kind: str,
+        groups: Mapping[str, G],
+        timers: ShardTimers,
+        remove: Callable[[G, str, str], CoordinatorResult[None]],
     ) -> None:
         """`kind` sets the timers apart from those of other kinds of groups. `remove` gets the group, the id of a member
         that has missed a deadline, and the reason."""
@@ -49,7 +53,7 @@ class Deadlines(Generic[G]):
     ) -> None:
         """Sets a member's deadline of this name. With `epoch` it counts only while the member stays in that epoch."""
 
-        def expire(_: int) -> Outcome[None]:
+        def expire(_: int) -> CoordinatorResult[None]:
             group = self._groups.get(group_id)
             member = None if group is None else group.members.get(member_id)
             if group is None or member is None or epoch not in (None, member.epoch):

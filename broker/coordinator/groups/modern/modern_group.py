@@ -19,8 +19,8 @@ from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.members import MemberWithEpoch
-from broker.coordinator.groups.modern.tally import Tally
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
 
@@ -68,7 +68,7 @@ class GroupWithEpochs(Generic[E, T]):
         else:
             self.target[member_id] = target
 
-    def hash_of(self, names: frozenset[str], topics: Topics) -> int:
+    def hash_of(self, names: frozenset[str], topics: TopicMetadataCache) -> int:
         """Returns the hash of the metadata of some topics. That of the same ones as last time is known, as long as the
         metadata has not changed."""
         image, last = topics.image, self._last_hash
@@ -116,7 +116,7 @@ class ModernGroup(GroupWithEpochs[E, Partitions]):
 
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
-        self.subscribers = Tally()
+        self.subscribers = ReferenceCounts()
         """How many subscriptions have each topic."""
         self._topics: frozenset[str] | None = None
 

@@ -30,7 +30,7 @@ class TopicMetadata(NamedTuple):
     hash: int
 
 
-class Topics:
+class TopicMetadataCache:
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
         self._image = image
         self._metadata: dict[str, TopicMetadata] = {}

@@ -7,20 +7,20 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from broker.coordinator.groups.modern.assignments import listed_as
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.share import assignor
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_groups import ShareGroups
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.share_group_describe import ShareGroupDescribeResponse
 
 DescribedGroup = ShareGroupDescribeResponse.DescribedGroup
 
 
-def describe(groups: ShareGroups, group_ids: Iterable[str]) -> Outcome[list[DescribedGroup]]:
+def describe(groups: ShareGroups, group_ids: Iterable[str]) -> CoordinatorResult[list[DescribedGroup]]:
     described = [_described(groups, group_id) for group_id in group_ids]
-    return Outcome(described, saw=tuple(group.group_id for group in described))
+    return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
 
 
 def _described(groups: ShareGroups, group_id: str) -> DescribedGroup:
@@ -40,7 +40,7 @@ def _described(groups: ShareGroups, group_id: str) -> DescribedGroup:
     )
 
 
-def _described_member(member: ShareMember, topics: Topics) -> ShareGroupDescribeResponse.Member:
+def _described_member(member: ShareMember, topics: TopicMetadataCache) -> ShareGroupDescribeResponse.Member:
     assigned = [
         replace(each, topic_name=name)
         for each in listed_as(ShareGroupDescribeResponse.TopicPartitions, member.assigned)

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from broker.environment.grouping import grouped
+from broker.environment.time_slicing import grouped
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.replication.replica_manager import ReplicaManager
@@ -18,7 +18,7 @@ from protocol.ids import TopicPartition, by_topic
 from protocol.schema import UnsupportedVersionError
 
 if TYPE_CHECKING:
-    from broker.coordinator.share_state.remote_coordinator import Link
+    from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection
 
 TIMEOUT_S: Final = 5.0
 LATEST: Final = -1
@@ -32,7 +32,7 @@ class EndOffsets:
         replicas: ReplicaManager,
         image: Callable[[], MetadataImage],
         endpoint_of: Callable[[int], Endpoint | None],
-        connect: Callable[[Endpoint], Link],
+        connect: Callable[[Endpoint], CoordinatorConnection],
     ) -> None:
         """`endpoint_of` gives the endpoint of a broker that is alive."""
         self._node_id = node_id
@@ -40,7 +40,7 @@ class EndOffsets:
         self._image = image
         self._endpoint_of = endpoint_of
         self._connect = connect
-        self._links: dict[int, tuple[Endpoint, Link]] = {}
+        self._links: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
 
     async def of(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
@@ -95,7 +95,7 @@ class EndOffsets:
             if each.error_code == ErrorCode.NONE
         }
 
-    def _link(self, broker_id: int, endpoint: Endpoint) -> Link:
+    def _link(self, broker_id: int, endpoint: Endpoint) -> CoordinatorConnection:
         known = self._links.get(broker_id)
         if known is None or known[0] != endpoint:
             if known is not None:

@@ -11,18 +11,18 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.modern.assignments import Partitions, listed_as
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.assignor import Subscriber, assign
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.groups.share.share_groups import ShareGroups
 from broker.coordinator.groups.share.state_changes import lacks_state
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
@@ -36,19 +36,21 @@ SHORT_INTERVALS_FOR_MS: Final = 3000
 """Members stop hurrying if the share coordinator takes longer."""
 
 
-class Heard(NamedTuple):
+class HeartbeatResult(NamedTuple):
     response: ShareGroupHeartbeatResponse
     needs_state: bool = False
     """Whether partitions of the group have to be initialized or verified."""
 
 
-def heartbeat(groups: ShareGroups, client: Client, request: ShareGroupHeartbeatRequest, now_ms: int) -> Outcome[Heard]:
+def heartbeat(
+    groups: ShareGroups, client: ClientInfo, request: ShareGroupHeartbeatRequest, now_ms: int
+) -> CoordinatorResult[HeartbeatResult]:
     if request.member_epoch == LEAVING_EPOCH:
         group = groups.group(request.group_id)
         member = group.member(request.member_id)
         logger.info("group %s: member %s leaves", group.group_id, member.member_id)
         response = ShareGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVING_EPOCH)
-        return groups.remove(group, member, Heard(response))
+        return groups.remove(group, member, HeartbeatResult(response))
     # A member of a deleted group gets UNKNOWN_MEMBER_ID and joins again. Kafka's GROUP_ID_NOT_FOUND would end it.
     return _Heartbeat(groups, groups.group(request.group_id, may_create=True), now_ms).answer(client, request)
 
@@ -61,7 +63,7 @@ class _Heartbeat:
         self._timings = groups.settings.share_timings(group.group_id)
         self._new: list[CoordinatorRecord] = []
 
-    def answer(self, client: Client, request: ShareGroupHeartbeatRequest) -> Outcome[Heard]:
+    def answer(self, client: ClientInfo, request: ShareGroupHeartbeatRequest) -> CoordinatorResult[HeartbeatResult]:
         group, names = self._group, request.subscribed_topic_names
         before = self._sender(request)
         member = replace(
@@ -86,7 +88,9 @@ class _Heartbeat:
         if names is not None or member.assigned != before.assigned:
             partitions = listed_as(ShareGroupHeartbeatResponse.TopicPartitions, member.assigned)
             response.assignment = ShareGroupHeartbeatResponse.Assignment(topic_partitions=partitions)
-        return Outcome(Heard(response, is_lacking or not group.is_verified), self._new, saw=(group.group_id,))
+        return CoordinatorResult(
+            HeartbeatResult(response, is_lacking or not group.is_verified), self._new, saw=(group.group_id,)
+        )
 
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
         """Returns the member as it was before the request. Its previous epoch is good, because the answer with its
@@ -178,6 +182,6 @@ class _Heartbeat:
         return interval_ms
 
 
-def _assignable(group: ShareGroup, names: frozenset[str], topics: Topics) -> Partitions:
+def _assignable(group: ShareGroup, names: frozenset[str], topics: TopicMetadataCache) -> Partitions:
     initialized = group.tracked.initialized
     return {topic_id: initialized[topic_id] for topic_id in topics.ids(names) if topic_id in initialized}

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from broker.coordinator.groups.modern.assignments import Partitions, listed_as, partitions_of
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH
 from broker.coordinator.groups.share.members import ShareMember
-from broker.coordinator.groups.share.tracked import Tracked
+from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from broker.metadata.image import TopicsImage
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.share_group import (
@@ -43,7 +43,7 @@ def assignment_epoch_record(group_id: str, epoch: int, now_ms: int) -> Coordinat
     return CoordinatorRecord(ShareGroupTargetAssignmentMetadataKey(group_id=group_id), value, 0)
 
 
-def tracked_record(group_id: str, tracked: Tracked, image: TopicsImage) -> CoordinatorRecord:
+def tracked_record(group_id: str, tracked: StatePartitionMetadata, image: TopicsImage) -> CoordinatorRecord:
     """Leaves out deleted topics. The share coordinator removes their state by itself."""
     kind, by_id = ShareGroupStatePartitionMetadataValue, image.by_id
     tracked = tracked.only(by_id)
@@ -64,11 +64,13 @@ def tracked_record(group_id: str, tracked: Tracked, image: TopicsImage) -> Coord
     return CoordinatorRecord(ShareGroupStatePartitionMetadataKey(group_id=group_id), value, 0)
 
 
-def tracked_of(value: ShareGroupStatePartitionMetadataValue | None) -> Tracked:
+def tracked_of(value: ShareGroupStatePartitionMetadataValue | None) -> StatePartitionMetadata:
     if value is None:
-        return Tracked()
+        return StatePartitionMetadata()
     deleting = frozenset(each.topic_id for each in value.deleting_topics)
-    return Tracked(partitions_of(value.initializing_topics), partitions_of(value.initialized_topics), deleting)
+    return StatePartitionMetadata(
+        partitions_of(value.initializing_topics), partitions_of(value.initialized_topics), deleting
+    )
 
 
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:

@@ -13,18 +13,18 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, TypeAlias, TypeVar
 from weakref import WeakValueDictionary
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
 from broker.coordinator.groups.share import state_changes
 from broker.coordinator.groups.share.description import DescribedGroup, describe
-from broker.coordinator.groups.share.heartbeats import Heard, heartbeat
+from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
 from broker.coordinator.groups.share.state_changes import Calls
-from broker.coordinator.runtime.answers import Answer, mapped
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import ReadSummary, SharePartitionKey, StateResult
-from broker.environment.grouping import portions
+from broker.environment.time_slicing import portions
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
@@ -50,7 +50,7 @@ class ShareRequests:
 
     # ---- members
 
-    def heartbeat(self, client: Client, request: ShareGroupHeartbeatRequest) -> Answer[ShareGroupHeartbeatResponse]:
+    def heartbeat(self, client: ClientInfo, request: ShareGroupHeartbeatRequest) -> Answer[ShareGroupHeartbeatResponse]:
         group_id = request.group_id
         if not self._shards.is_active:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -58,10 +58,10 @@ class ShareRequests:
         if mistake is not None:
             return _refused(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
 
-        def operation(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
+        def operation(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return heartbeat(shard.share, client, request, now_ms)
 
-        def respond(heard: Heard) -> ShareGroupHeartbeatResponse:
+        def respond(heard: HeartbeatResult) -> ShareGroupHeartbeatResponse:
             if heard.needs_state and group_id not in self._initializing:
                 task = self._initializing[group_id] = asyncio.get_running_loop().create_task(self._initialize(group_id))
                 task.add_done_callback(lambda _: self._initializing.pop(group_id))
@@ -109,10 +109,10 @@ class ShareRequests:
     async def initialized(self, group_id: str) -> list[SharePartitionKey]:
         """Returns the partitions that have a state. An unknown group has none."""
 
-        def keys(shard: GroupShard) -> Outcome[list[SharePartitionKey]]:
+        def keys(shard: GroupShard) -> CoordinatorResult[list[SharePartitionKey]]:
             group = shard.share.groups.get(group_id)
             found = {} if group is None else group.tracked.only(self._shards.topics.image.by_id).initialized
-            return Outcome(state_changes.keys_of(group_id, found), saw=(group_id,))
+            return CoordinatorResult(state_changes.keys_of(group_id, found), saw=(group_id,))
 
         return await self._step(group_id, keys)
 
@@ -163,16 +163,16 @@ class ShareRequests:
     def _lock(self, group_id: str) -> asyncio.Lock:
         return self._locks.setdefault(group_id, asyncio.Lock())
 
-    async def _step(self, group_id: str, step: Callable[[GroupShard], Outcome[T]]) -> T:
+    async def _step(self, group_id: str, step: Callable[[GroupShard], CoordinatorResult[T]]) -> T:
         if not self._shards.is_active:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
-        def operation(shard: GroupShard, now_ms: int) -> Outcome[T | ApiError]:
+        def operation(shard: GroupShard, now_ms: int) -> CoordinatorResult[T | ApiError]:
             try:
                 outcome = step(shard)
             except ApiError as error:
-                return Outcome(error, saw=(group_id,))
-            return Outcome(outcome.reply, outcome.records, saw=(group_id,))
+                return CoordinatorResult(error, saw=(group_id,))
+            return CoordinatorResult(outcome.reply, outcome.records, saw=(group_id,))
 
         answer: Answer[T | ApiError] = self._shards.perform(group_id, "share-group-state", operation, ApiError)
         reply: T | ApiError = await answer if isinstance(answer, asyncio.Future) else answer
@@ -206,5 +206,7 @@ def _mistake(request: ShareGroupHeartbeatRequest) -> str | None:
     return None
 
 
-def _refused(error: ApiError) -> Heard:
-    return Heard(ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or error.code.message))
+def _refused(error: ApiError) -> HeartbeatResult:
+    return HeartbeatResult(
+        ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or error.code.message)
+    )

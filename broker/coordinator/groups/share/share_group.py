@@ -10,25 +10,25 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from broker.coordinator.groups.group import GroupKind, MemberIdentity
+from broker.coordinator.groups.group import GroupType, MemberIdentity
 from broker.coordinator.groups.modern.assignments import Partitions, united
 from broker.coordinator.groups.modern.modern_group import ModernGroup
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.members import ShareMember
-from broker.coordinator.groups.share.tracked import Tracked
+from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 
 
 class ShareGroup(ModernGroup[ShareMember]):
-    kind: Final = GroupKind.SHARE
+    kind: Final = GroupType.SHARE
     protocol_type: Final = "share"
     may_expire: Final = False
 
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
-        self.tracked = Tracked()
+        self.tracked = StatePartitionMetadata()
         self.is_verified = False
         """Whether this coordinator has seen that the initialized partitions have their state. It is soft state."""
         self._covered: Partitions | None = None

@@ -8,13 +8,13 @@ from typing import Any, Final, TypeVar
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.assignments import partitions_of
-from broker.coordinator.groups.modern.deadlines import SESSION, Deadlines
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.deadlines import SESSION, MemberDeadlines
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_group import ShareGroup
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.share_group import (
@@ -36,7 +36,12 @@ class ShareGroups:
     record_types = decoded_record_types = records.RECORD_TYPES
 
     def __init__(
-        self, all_groups: Groups, topics: Topics, settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
+        self,
+        all_groups: Groups,
+        topics: TopicMetadataCache,
+        settings: GroupSettings,
+        timers: ShardTimers,
+        counters: GroupCounters,
     ) -> None:
         """`all_groups` has those of other kinds as well."""
         self.groups: dict[str, ShareGroup] = {}
@@ -46,7 +51,7 @@ class ShareGroups:
         self._all_groups = all_groups
         self._timers = timers
         self._sweeps_count = 0
-        self._deadlines = Deadlines("share", self.groups, timers, self._expire)
+        self._deadlines = MemberDeadlines("share", self.groups, timers, self._expire)
 
     def group(self, group_id: str, *, may_create: bool = False) -> ShareGroup:
         """Returns a share group. A new one belongs to the shard only once it has a record."""
@@ -102,10 +107,12 @@ class ShareGroups:
     def prolong(self, group_id: str, member_id: str) -> None:
         self._deadlines.prolong(group_id, member_id, self.settings.share_timings(group_id).session_timeout_ms)
 
-    def _expire(self, group: ShareGroup, member_id: str, reason: str) -> Outcome[None]:
+    def _expire(self, group: ShareGroup, member_id: str, reason: str) -> CoordinatorResult[None]:
         return self.remove(group, group.members[member_id], None, reason)
 
-    def remove(self, group: ShareGroup, member: ShareMember, reply: T, reason: str = "has left") -> Outcome[T]:
+    def remove(
+        self, group: ShareGroup, member: ShareMember, reply: T, reason: str = "has left"
+    ) -> CoordinatorResult[T]:
         """Removes a member, which begins the next epoch. If that cannot be recorded, its session begins anew."""
         group_id, member_id, epoch = group.group_id, member.member_id, group.epoch + 1
         metadata_hash = group.hash_of(group.topics_after(member_id, frozenset()), self.topics)
@@ -120,7 +127,7 @@ class ShareGroups:
             elif member_id in group.members:
                 self.prolong(group_id, member_id)
 
-        return Outcome(reply, new, saw=(group_id,), on_done=on_done)
+        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
 
     # ---- deleted topics
 

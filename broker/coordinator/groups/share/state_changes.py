@@ -13,8 +13,8 @@ from broker.coordinator.groups.modern.assignments import Partitions, united, wit
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.groups.share.share_groups import ShareGroups
-from broker.coordinator.groups.share.tracked import Tracked
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
+from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import NO_START_OFFSET, Call, Delete, Initialize, SharePartitionKey
 from broker.metadata.image import TopicsImage
 from protocol.ids import Uuid
@@ -24,12 +24,12 @@ T = TypeVar("T")
 Calls: TypeAlias = Mapping[SharePartitionKey, Call]
 
 
-def lacks_state(tracked: Tracked, names: Iterable[str], image: TopicsImage) -> bool:
+def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: TopicsImage) -> bool:
     topics = (image.by_name[name] for name in names if name in image.by_name)
     return any(len(tracked.initialized.get(topic.id, ())) < len(topic.partitions) for topic in topics)
 
 
-def begin_initializing(groups: ShareGroups, group_id: str) -> Outcome[Calls]:
+def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
     """Returns a call for each partition that may lack its state. After a load these are all partitions."""
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized
@@ -44,7 +44,9 @@ def begin_initializing(groups: ShareGroups, group_id: str) -> Outcome[Calls]:
     return _recorded(groups, group, group.tracked.before_initializing(missing), calls)
 
 
-def begin_altering(groups: ShareGroups, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Outcome[Calls]:
+def begin_altering(
+    groups: ShareGroups, group_id: str, offsets: Mapping[SharePartitionKey, int]
+) -> CoordinatorResult[Calls]:
     group = groups.group(group_id, may_create=True)
     group.check_empty()
     calls = {key: Initialize(group.epoch, offset) for key, offset in offsets.items()}
@@ -53,13 +55,13 @@ def begin_altering(groups: ShareGroups, group_id: str, offsets: Mapping[SharePar
 
 def end_initializing(
     groups: ShareGroups, group_id: str, done: Iterable[SharePartitionKey], *, is_verified: bool = False
-) -> Outcome[None]:
+) -> CoordinatorResult[None]:
     group = groups.group(group_id)
     group.is_verified |= is_verified
     return _recorded(groups, group, group.tracked.after_initializing(partitions_in(done)), None)
 
 
-def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> Outcome[Calls]:
+def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> CoordinatorResult[Calls]:
     """Returns the calls for those of the topics that the group knows. None stands for all topics."""
     group, by_id = groups.group(group_id), groups.topics.image.by_id
     group.check_empty()
@@ -69,7 +71,7 @@ def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uui
     return _recorded(groups, group, tracked.before_deleting(deleted), dict.fromkeys(keys, Delete()))
 
 
-def end_deleting(groups: ShareGroups, group_id: str, done: Iterable[Uuid]) -> Outcome[None]:
+def end_deleting(groups: ShareGroups, group_id: str, done: Iterable[Uuid]) -> CoordinatorResult[None]:
     group = groups.group(group_id)
     return _recorded(groups, group, group.tracked.after_deleting(done), None)
 
@@ -86,6 +88,8 @@ def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
     return united({key.topic_id: frozenset((key.partition,))} for key in keys)
 
 
-def _recorded(groups: ShareGroups, group: ShareGroup, tracked: Tracked, reply: T) -> Outcome[T]:
+def _recorded(
+    groups: ShareGroups, group: ShareGroup, tracked: StatePartitionMetadata, reply: T
+) -> CoordinatorResult[T]:
     new = () if tracked == group.tracked else (records.tracked_record(group.group_id, tracked, groups.topics.image),)
-    return Outcome(reply, new, saw=(group.group_id,))
+    return CoordinatorResult(reply, new, saw=(group.group_id,))

@@ -20,7 +20,7 @@ Entry: TypeAlias = StreamsGroupHeartbeatResponse.EndpointToPartitions
 _EPOCHS: Final = 2**31
 
 
-class _Basis(NamedTuple):
+class _EntryInputs(NamedTuple):
     """The values that an entry is made from."""
 
     endpoint: Endpoint
@@ -31,7 +31,7 @@ class _Basis(NamedTuple):
 class Endpoints:
     def __init__(self) -> None:
         self.epoch = 0
-        self._entries: dict[_Basis, Entry] = {}
+        self._entries: dict[_EntryInputs, Entry] = {}
 
     def change(self) -> None:
         self.epoch = (self.epoch + 1) % _EPOCHS
@@ -45,12 +45,14 @@ class Endpoints:
         self, members: Iterable[StreamsMember], topology: Topology, metadata_hash: int, topics: Mapping[str, TopicImage]
     ) -> list[Entry]:
         """Every member asks after each change, so the entries of unchanged members are used again."""
-        bases = [_Basis(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None]
+        bases = [
+            _EntryInputs(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None
+        ]
         self._entries = {basis: self._entries.get(basis) or _entry(basis, topology, topics) for basis in bases}
         return [self._entries[basis] for basis in bases]
 
 
-def _entry(basis: _Basis, topology: Topology, topics: Mapping[str, TopicImage]) -> Entry:
+def _entry(basis: _EntryInputs, topology: Topology, topics: Mapping[str, TopicImage]) -> Entry:
     return Entry(
         user_endpoint=StreamsGroupHeartbeatResponse.Endpoint(host=basis.endpoint.host, port=basis.endpoint.port),
         active_partitions=_partitions(basis.tasks.active, topology, topics),

@@ -12,21 +12,21 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams import records, reports
 from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember
-from broker.coordinator.groups.streams.rebalances import Rebalances, Situation
-from broker.coordinator.groups.streams.reconciliation import Target, reconciled
-from broker.coordinator.groups.streams.sessions import Sessions
+from broker.coordinator.groups.streams.rebalances import RebalanceContext, StreamsRebalancer
+from broker.coordinator.groups.streams.reconciliation import TargetAssignment, reconciled
+from broker.coordinator.groups.streams.sessions import StreamsSessions
 from broker.coordinator.groups.streams.statuses import Status, StatusCode
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
 from broker.coordinator.groups.streams.topology import Topology
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest
@@ -39,13 +39,13 @@ MISSING_TAGS_VERSION: Final = 1
 """Clients of earlier versions fail on a status that they do not know."""
 
 
-class Heard(NamedTuple):
+class HeartbeatResult(NamedTuple):
     response: Response
     to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
     """The missing internal topics. The handler has them created, if the client has the right to."""
 
 
-class _Step(NamedTuple):
+class _MemberUpdate(NamedTuple):
     """A member before and after its request."""
 
     known_as: str
@@ -54,15 +54,15 @@ class _Step(NamedTuple):
     after: StreamsMember
 
 
-class Heartbeats:
+class StreamsHeartbeats:
     def __init__(
         self,
         groups: Mapping[str, StreamsGroup],
         all_groups: Groups,
         new_group: Callable[[str], StreamsGroup],
-        topics: Topics,
-        rebalances: Rebalances,
-        sessions: Sessions,
+        topics: TopicMetadataCache,
+        rebalances: StreamsRebalancer,
+        sessions: StreamsSessions,
         settings: GroupSettings,
     ) -> None:
         """`all_groups` has those of other kinds as well."""
@@ -74,7 +74,7 @@ class Heartbeats:
         self._sessions = sessions
         self._settings = settings
 
-    def heartbeat(self, client: Client, request: Request, now_ms: int) -> Outcome[Heard]:
+    def heartbeat(self, client: ClientInfo, request: Request, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
         new: list[CoordinatorRecord] = []
         group = self._group(request, new)
         if request.member_epoch < JOINING_EPOCH:
@@ -87,14 +87,14 @@ class Heartbeats:
         if request.task_offsets is not None or request.task_end_offsets is not None:
             offsets = reports.reported_offsets(request, group.task_offsets.get(before.member_id, NO_OFFSETS))
             group.note_offsets(before.member_id, offsets)
-        step = _Step(known_as, before, reports.updated(before, client, request))
+        step = _MemberUpdate(known_as, before, reports.updated(before, client, request))
         member, delay = self._go_on(at, step, reported, new)
         if request.shutdown_application:
             _shut_down(group, member.member_id)
         response = self._response(at, request, step._replace(after=member), reported)
         statuses = _statuses(at, member, delay, client.api_version)
         response.status = [Response.Status(status_code=code, status_detail=detail) for code, detail in statuses]
-        return Outcome(Heard(response, at.layout.to_create), new, saw=(group.group_id,))
+        return CoordinatorResult(HeartbeatResult(response, at.layout.to_create), new, saw=(group.group_id,))
 
     # ---- the group and the member
 
@@ -140,7 +140,7 @@ class Heartbeats:
         return away.member_id, back
 
     def _go_on(
-        self, at: Situation, step: _Step, reported: Tasks | None, new: list[CoordinatorRecord]
+        self, at: RebalanceContext, step: _MemberUpdate, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[StreamsMember, Status | None]:
         """Returns the member in its next state, and the reason why its assignment waits. The records go to `new`."""
         group, (known_as, before, after) = at.group, step
@@ -148,10 +148,10 @@ class Heartbeats:
             new.append(records.member_record(group.group_id, after))
         epoch = self._rebalances.next_epoch(at, _reason(group, step), new)
         delay = self._rebalances.delay(at, epoch)
-        target = Target(group.assignment_epoch, group.target.get(known_as, NO_TASKS))
+        target = TargetAssignment(group.assignment_epoch, group.target.get(known_as, NO_TASKS))
         if delay is None and target.epoch < epoch:
             members = {**group.members, known_as: after}.values()
-            target = Target(epoch, self._rebalances.assign(at, epoch, members, new)[after.member_id])
+            target = TargetAssignment(epoch, self._rebalances.assign(at, epoch, members, new)[after.member_id])
         member = reconciled(after, target, reported, group.others(known_as, after.process_id))
         self._sessions.prolong(group.group_id, member)
         if member is not after:
@@ -161,7 +161,9 @@ class Heartbeats:
 
     # ---- the answer
 
-    def _response(self, at: Situation, request: Request, step: _Step, reported: Tasks | None) -> Response:
+    def _response(
+        self, at: RebalanceContext, request: Request, step: _MemberUpdate, reported: Tasks | None
+    ) -> Response:
         group, (known_as, before, member) = at.group, step
         response = Response(
             member_id=member.member_id,
@@ -188,17 +190,17 @@ class Heartbeats:
 
     # ---- leaving
 
-    def _leave(self, group: StreamsGroup, request: Request) -> Outcome[Heard]:
+    def _leave(self, group: StreamsGroup, request: Request) -> CoordinatorResult[HeartbeatResult]:
         if request.shutdown_application and not group.is_empty:
             _shut_down(group, request.member_id)  # The member may have been removed already, after its failure.
         member = group.checked_member(request.member_id, request.instance_id)
-        heard = Heard(Response(member_id=request.member_id, member_epoch=request.member_epoch))
+        heard = HeartbeatResult(Response(member_id=request.member_id, member_epoch=request.member_epoch))
         logger.info("group %s: member %s leaves", group.group_id, member.member_id)
         if request.member_epoch != STATIC_LEAVING_EPOCH:
             return self._sessions.remove(group, member, heard)
         since = dict.fromkeys(member.assigned.active, JOINING_EPOCH)
         away = replace(member, epoch=STATIC_LEAVING_EPOCH, revoking=NO_TASKS, active_since=since)
-        return Outcome(heard, [records.current_record(group.group_id, away)], saw=(group.group_id,))
+        return CoordinatorResult(heard, [records.current_record(group.group_id, away)], saw=(group.group_id,))
 
 
 def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord]) -> Topology:
@@ -216,7 +218,7 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
     return group.topology
 
 
-def _reason(group: StreamsGroup, step: _Step) -> str | None:
+def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
     """Returns the reason why the member's request begins an epoch. A static member that is merely back begins none."""
     known_as, before, after = step
     if known_as not in group.members:
@@ -225,7 +227,7 @@ def _reason(group: StreamsGroup, step: _Step) -> str | None:
     return f"{after.client_id} has changed" if has_changed else None
 
 
-def _may_have_missed(request: Request, step: _Step, reported: Tasks | None) -> bool:
+def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
     """Whether the answer with the member's tasks may have been lost. Kafka sends them only once, so the member would
     keep its old ones. A report of the right tasks proves nothing: the member may still be about to take an old one."""
     _, before, member = step
@@ -240,7 +242,7 @@ def _shut_down(group: StreamsGroup, member_id: str) -> None:
         group.shutdown_by = member_id
 
 
-def _statuses(at: Situation, member: StreamsMember, delay: Status | None, api_version: int) -> Iterator[Status]:
+def _statuses(at: RebalanceContext, member: StreamsMember, delay: Status | None, api_version: int) -> Iterator[Status]:
     if member.topology_epoch < at.topology.epoch:
         yield Status(
             StatusCode.STALE_TOPOLOGY,

@@ -25,7 +25,7 @@ TASKS_MAX: Final = 100_000
 _BROKER_DEFAULT: Final = -1
 
 
-class Layout(NamedTuple):
+class TopologyLayout(NamedTuple):
     problem: Status | None = None
     """The reason why no tasks can be assigned yet."""
     task_counts: Mapping[str, int] = {}
@@ -39,19 +39,21 @@ class _MismatchError(Exception):
     """Topics have numbers of partitions that do not go together."""
 
 
-def layout_of(topology: Topology, existing: Mapping[str, int]) -> Layout:
+def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
     """`existing` has the number of partitions of each of the topology's topics that exists. Raises ApiError if the
     topology itself is at fault."""
     sources = {topic for each in topology.subtopologies.values() for topic in each.source_topics}
     if missing := sorted(sources - existing.keys()):
-        return Layout(Status(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {some_of(missing)} are missing."))
+        return TopologyLayout(
+            Status(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {some_of(missing)} are missing.")
+        )
     try:
         return _layout(topology, existing)
     except _MismatchError as mismatch:
-        return Layout(Status(StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(mismatch)))
+        return TopologyLayout(Status(StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(mismatch)))
 
 
-def _layout(topology: Topology, existing: Mapping[str, int]) -> Layout:
+def _layout(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]
     fixed = {topic.name: topic.partitions for topic in repartitioned if topic.partitions != UNDECIDED}
@@ -71,7 +73,7 @@ def _layout(topology: Topology, existing: Mapping[str, int]) -> Layout:
     to_create = tuple(_missing_topics(topology, expected, existing))
     detail = f"Internal topics are missing: {some_of([topic.name for topic in to_create])}"
     problem = Status(StatusCode.MISSING_INTERNAL_TOPICS, detail) if to_create else None
-    return Layout(problem, task_counts, expected, to_create)
+    return TopologyLayout(problem, task_counts, expected, to_create)
 
 
 def _repartition_counts(

@@ -16,13 +16,13 @@ from msgspec.structs import replace
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.settings import GroupSettings, StreamsSettings
 from broker.coordinator.groups.streams import records, sticky
-from broker.coordinator.groups.streams.layout import Layout
+from broker.coordinator.groups.streams.layout import TopologyLayout
 from broker.coordinator.groups.streams.members import StreamsMember
 from broker.coordinator.groups.streams.statuses import Status, StatusCode
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
 from broker.coordinator.groups.streams.topology import Topology
-from broker.coordinator.runtime.shard import NOTHING, Outcome, ShardTimers
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.streams_group import StreamsGroupMetadataValue
 
@@ -38,18 +38,18 @@ _TOO_SOON: Final = Status(
 )
 
 
-class Situation(NamedTuple):
+class RebalanceContext(NamedTuple):
     """A group with everything that its assignment depends on, as of now."""
 
     group: StreamsGroup
     topology: Topology
     metadata_hash: int
-    layout: Layout
+    layout: TopologyLayout
     settings: StreamsSettings
     now_ms: int
 
 
-class Rebalances:
+class StreamsRebalancer:
     def __init__(
         self, groups: Mapping[str, StreamsGroup], settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
     ) -> None:
@@ -58,10 +58,12 @@ class Rebalances:
         self._timers = timers
         self._counters = counters
 
-    def situation(self, group: StreamsGroup, topology: Topology, now_ms: int) -> Situation:
-        return Situation(group, topology, *group.layout(topology), self._settings.streams(group.group_id), now_ms)
+    def situation(self, group: StreamsGroup, topology: Topology, now_ms: int) -> RebalanceContext:
+        return RebalanceContext(
+            group, topology, *group.layout(topology), self._settings.streams(group.group_id), now_ms
+        )
 
-    def next_epoch(self, at: Situation, reason: str | None, new: list[CoordinatorRecord]) -> int:
+    def next_epoch(self, at: RebalanceContext, reason: str | None, new: list[CoordinatorRecord]) -> int:
         """Returns the epoch, which is a new one if there is a `reason` among the members, or another one."""
         group, last = at.group, at.group.metadata
         validated = at.topology.epoch if at.layout.problem is None else NOT_VALIDATED
@@ -86,7 +88,7 @@ class Rebalances:
         new.append(records.epoch_record(group.group_id, value))
         return value.epoch
 
-    def delay(self, at: Situation, epoch: int) -> Status | None:
+    def delay(self, at: RebalanceContext, epoch: int) -> Status | None:
         """Returns the reason why the assignment for the epoch has to wait, if it has to."""
         group = at.group
         if group.is_empty and not group.is_delayed and at.settings.initial_rebalance_delay_ms:
@@ -98,17 +100,17 @@ class Rebalances:
         interval_ms = at.settings.timings.assignment_interval_ms
         return None if group.assignment_epoch >= epoch or group.may_assign(at.now_ms, interval_ms) else _TOO_SOON
 
-    def _end_delay(self, group: StreamsGroup, now_ms: int) -> Outcome[None]:
+    def _end_delay(self, group: StreamsGroup, now_ms: int) -> CoordinatorResult[None]:
         group.is_delayed = False
         if self._groups.get(group.group_id) is not group or group.is_empty or group.topology is None:
             return NOTHING
         new: list[CoordinatorRecord] = []
         at = self.situation(group, group.topology, now_ms)
         self.assign(at, self.next_epoch(at, None, new), group.members.values(), new)
-        return Outcome(None, new)
+        return CoordinatorResult(None, new)
 
     def assign(
-        self, at: Situation, epoch: int, members: Collection[StreamsMember], new: list[CoordinatorRecord]
+        self, at: RebalanceContext, epoch: int, members: Collection[StreamsMember], new: list[CoordinatorRecord]
     ) -> dict[str, Tasks]:
         """Returns the target assignment of all members. A group that is not ready takes all tasks away."""
         group = at.group

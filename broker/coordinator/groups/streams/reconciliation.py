@@ -19,19 +19,21 @@ from broker.coordinator.groups.streams.tasks import NO_TASKS, Task, Tasks
 from protocol.errors import ApiError, ErrorCode
 
 
-class Target(NamedTuple):
+class TargetAssignment(NamedTuple):
     epoch: int
     tasks: Tasks
 
 
-class Others(NamedTuple):
+class OtherOwners(NamedTuple):
     """The hold of the other members on a task, including tasks that they have not given up yet."""
 
     run: Callable[[Task], bool]
     hold_in_same_process: Callable[[Task], bool]
 
 
-def reconciled(member: StreamsMember, target: Target, reported: Tasks | None, others: Others) -> StreamsMember:
+def reconciled(
+    member: StreamsMember, target: TargetAssignment, reported: Tasks | None, others: OtherOwners
+) -> StreamsMember:
     """Returns the next state of a member, or the same one if it cannot go on. `reported` has the tasks that the member
     says it holds, or None if it says nothing."""
     epoch = member.epoch
@@ -70,7 +72,7 @@ def _revoking(member: StreamsMember, epoch: int, wanted: Tasks, given_up: Tasks)
     )
 
 
-def _taking(member: StreamsMember, target: Target, others: Others) -> StreamsMember:
+def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners) -> StreamsMember:
     has, wanted = member.assigned, target.tasks
     held = has.in_any_role
 

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
-from broker.coordinator.groups.streams.layout import TASKS_MAX, Layout
+from broker.coordinator.groups.streams.layout import TASKS_MAX, TopologyLayout
 from broker.coordinator.groups.streams.members import Endpoint, StreamsMember, TaskOffsets
 from broker.coordinator.groups.streams.tasks import Task, Tasks
 from broker.coordinator.groups.streams.topology import check_topology
@@ -70,7 +70,7 @@ def _roles(request: Request) -> dict[str, list[Request.TaskIds] | None]:
     }
 
 
-def updated(member: StreamsMember, client: Client, request: Request) -> StreamsMember:
+def updated(member: StreamsMember, client: ClientInfo, request: Request) -> StreamsMember:
     """Returns the member with the metadata of the request. Most requests have none."""
     endpoint = None if request.member_epoch == JOINING_EPOCH else member.endpoint
     if request.user_endpoint is not None:
@@ -111,7 +111,7 @@ def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> No
         )
 
 
-def check_tasks(reported: Tasks, member: StreamsMember, layout: Layout) -> None:
+def check_tasks(reported: Tasks, member: StreamsMember, layout: TopologyLayout) -> None:
     """Refuses tasks that do not exist. A member may report its own ones, although their topic has shrunk since."""
     for name, partition in sorted(reported.in_any_role - member.assigned.in_any_role - member.revoking.in_any_role):
         count = layout.task_counts.get(name)

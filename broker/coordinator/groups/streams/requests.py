@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.streams.description import DescribedGroup
-from broker.coordinator.groups.streams.heartbeats import Heard
+from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.reports import check_request
-from broker.coordinator.runtime.answers import Answer
-from broker.coordinator.runtime.shard import Outcome
+from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
 
@@ -20,7 +20,7 @@ class StreamsRequests:
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
 
-    def heartbeat(self, client: Client, request: StreamsGroupHeartbeatRequest) -> Answer[Heard]:
+    def heartbeat(self, client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> Answer[HeartbeatResult]:
         if not self._shards.is_active:
             return _refused(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
         try:
@@ -28,7 +28,7 @@ class StreamsRequests:
         except ApiError as error:
             return _refused(error)
 
-        def heartbeat(shard: GroupShard, now_ms: int) -> Outcome[Heard]:
+        def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
 
         return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _refused)
@@ -42,5 +42,5 @@ class StreamsRequests:
         )
 
 
-def _refused(error: ApiError) -> Heard:
-    return Heard(StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None))
+def _refused(error: ApiError) -> HeartbeatResult:
+    return HeartbeatResult(StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None))

@@ -7,21 +7,21 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.modern.deadlines import REVOCATION, SESSION, Deadlines
+from broker.coordinator.groups.modern.deadlines import REVOCATION, SESSION, MemberDeadlines
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams import records
 from broker.coordinator.groups.streams.members import StreamsMember
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.errors import ErrorCode
 
 T = TypeVar("T")
 
 
-class Sessions:
+class StreamsSessions:
     def __init__(self, groups: Mapping[str, StreamsGroup], settings: GroupSettings, timers: ShardTimers) -> None:
         self._settings = settings
-        self._deadlines = Deadlines("streams", groups, timers, self._expire)
+        self._deadlines = MemberDeadlines("streams", groups, timers, self._expire)
 
     def open(self, group_id: str, member: StreamsMember) -> None:
         """Begins the deadlines of a member that this coordinator has not heard of yet."""
@@ -34,10 +34,12 @@ class Sessions:
     def await_revocation(self, group_id: str, member: StreamsMember) -> None:
         self._deadlines.await_revocation(group_id, member, member.rebalance_timeout_ms, "tasks")
 
-    def _expire(self, group: StreamsGroup, member_id: str, reason: str) -> Outcome[None]:
+    def _expire(self, group: StreamsGroup, member_id: str, reason: str) -> CoordinatorResult[None]:
         return self.remove(group, group.members[member_id], None, reason)
 
-    def remove(self, group: StreamsGroup, member: StreamsMember, reply: T, reason: str = "has left") -> Outcome[T]:
+    def remove(
+        self, group: StreamsGroup, member: StreamsMember, reply: T, reason: str = "has left"
+    ) -> CoordinatorResult[T]:
         """Removes a member, which begins the next epoch. If that cannot be recorded, its deadlines begin anew."""
         group_id, epoch = group.group_id, group.epoch + 1
         new = records.member_tombstones(group_id, member.member_id)
@@ -55,4 +57,4 @@ class Sessions:
             elif member.member_id in group.members:
                 self.open(group_id, group.members[member.member_id])
 
-        return Outcome(reply, new, saw=(group_id,), on_done=on_done)
+        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)

@@ -56,7 +56,7 @@ class _Thread:
         self.count = 0
 
 
-class _Share:
+class _Quota:
     """The most tasks that a member may keep. It is rounded up until the remainder is used up."""
 
     def __init__(self, tasks: int, members: int) -> None:
@@ -80,8 +80,8 @@ class _Plan:
     ) -> None:
         self.threads: list[_Thread] = []
         self._processes: dict[str, _Process] = {}
-        self._active_share = _Share(active, len(members))
-        self._total_share = _Share(total, len(members))
+        self._active_share = _Quota(active, len(members))
+        self._total_share = _Quota(total, len(members))
         self._runners: dict[Task, _Thread] = {}
         ranked: dict[Task, list[tuple[bool, int, int]]] = {}
         for index, member in enumerate(members):
@@ -123,13 +123,13 @@ class _Plan:
                 best = each
         return best
 
-    def _offer(self, thread: _Thread | None, task: Task, share: _Share) -> bool:
+    def _offer(self, thread: _Thread | None, task: Task, share: _Quota) -> bool:
         if thread is None or thread.count >= share.limit or task in thread.process.tasks:
             return False
         self._give(thread, task, share)
         return True
 
-    def _spread(self, tasks: Iterable[Task], share: _Share) -> None:
+    def _spread(self, tasks: Iterable[Task], share: _Quota) -> None:
         """Gives each task to the process with the least load that lacks it, and there to the idlest member."""
         queue = [(each.load, index, each) for index, each in enumerate(self._processes.values())]
         heapq.heapify(queue)
@@ -141,7 +141,7 @@ class _Plan:
             for _, index, process in taken:
                 heapq.heappush(queue, (process.load, index, process))
 
-    def _give(self, thread: _Thread, task: Task, share: _Share) -> None:
+    def _give(self, thread: _Thread, task: Task, share: _Quota) -> None:
         """`share` is that of the active tasks while these are placed."""
         thread.process.tasks.add(task)
         thread.count += 1

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.group import GroupKind
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
 from broker.coordinator.groups.modern.modern_group import FIRST_EPOCH
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.streams.endpoints import Endpoints
-from broker.coordinator.groups.streams.layout import Layout, layout_of
+from broker.coordinator.groups.streams.layout import TopologyLayout, layout_of
 from broker.coordinator.groups.streams.members import StreamsMember, TaskOffsets
-from broker.coordinator.groups.streams.reconciliation import Others
+from broker.coordinator.groups.streams.reconciliation import OtherOwners
 from broker.coordinator.groups.streams.records import group_tombstones
 from broker.coordinator.groups.streams.statuses import Status
 from broker.coordinator.groups.streams.tasks import Task, Tasks
@@ -30,7 +30,7 @@ NOT_READY: Final = "NotReady"
 
 
 class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
-    def __init__(self, group_id: str, topics: Topics) -> None:
+    def __init__(self, group_id: str, topics: TopicMetadataCache) -> None:
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
@@ -45,7 +45,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         self.is_delayed = False
         """Whether the first assignment waits for further members."""
         self.endpoints = Endpoints()
-        self._layout: tuple[int, Layout] | None = None
+        self._layout: tuple[int, TopologyLayout] | None = None
 
     # ---- records
 
@@ -82,8 +82,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
     # ---- its state
 
     @property
-    def kind(self) -> GroupKind:
-        return GroupKind.STREAMS
+    def kind(self) -> GroupType:
+        return GroupType.STREAMS
 
     @property
     def protocol_type(self) -> str:
@@ -99,7 +99,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         """The reason why the group is not ready, as of the last heartbeat."""
         return None if self._layout is None else self._layout[1].problem
 
-    def layout(self, topology: Topology) -> tuple[int, Layout]:
+    def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
         """Returns the hash of the topics as they are now, and the layout for them. `topology` is the group's own, or
         the one that it is about to get."""
         metadata_hash = self.hash_of(topology.topics, self._topics)
@@ -115,13 +115,13 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
             self.task_offsets = {each: known for each, known in self.task_offsets.items() if each in self.members}
         self.task_offsets[member_id] = offsets
 
-    def others(self, member_id: str, process_id: str) -> Others:
+    def others(self, member_id: str, process_id: str) -> OtherOwners:
         """Returns the hold on tasks of all members but this one."""
 
         def holders(task: Task) -> list[StreamsMember]:
             return [self.members[each] for each in self.holders.get(task, ()) if each != member_id]
 
-        return Others(
+        return OtherOwners(
             lambda task: any(task in each.active_since for each in holders(task)),
             lambda task: any(each.process_id == process_id for each in holders(task)),
         )

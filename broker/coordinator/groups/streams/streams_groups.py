@@ -8,18 +8,18 @@ from typing import Any
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Groups
 from broker.coordinator.groups.modern.modern_group import NO_ASSIGNMENT_EPOCH
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams.description import DescribedGroup, described_group
-from broker.coordinator.groups.streams.heartbeats import Heartbeats
+from broker.coordinator.groups.streams.heartbeats import StreamsHeartbeats
 from broker.coordinator.groups.streams.members import StreamsMember
-from broker.coordinator.groups.streams.rebalances import Rebalances
+from broker.coordinator.groups.streams.rebalances import StreamsRebalancer
 from broker.coordinator.groups.streams.records import with_assignment, with_metadata
-from broker.coordinator.groups.streams.sessions import Sessions
+from broker.coordinator.groups.streams.sessions import StreamsSessions
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.tasks import Tasks
 from broker.coordinator.groups.streams.topology import Topology
-from broker.coordinator.runtime.shard import Outcome, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.coordinator.streams_group import (
     StreamsGroupCurrentMemberAssignmentKey,
     StreamsGroupMemberMetadataKey,
@@ -35,7 +35,12 @@ class StreamsGroups:
     record_types = decoded_record_types = STREAMS_RECORD_TYPES
 
     def __init__(
-        self, all_groups: Groups, topics: Topics, settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
+        self,
+        all_groups: Groups,
+        topics: TopicMetadataCache,
+        settings: GroupSettings,
+        timers: ShardTimers,
+        counters: GroupCounters,
     ) -> None:
         """`all_groups` has those of other kinds as well."""
         self.groups: dict[str, StreamsGroup] = {}
@@ -43,9 +48,9 @@ class StreamsGroups:
         self._topics = topics
         self._unrecorded: StreamsGroup | None = None
         """The group that the last first member has made. It keeps its soft state when its records are replayed."""
-        self._sessions = Sessions(self.groups, settings, timers)
-        rebalances = Rebalances(self.groups, settings, timers, counters)
-        self.heartbeats = Heartbeats(
+        self._sessions = StreamsSessions(self.groups, settings, timers)
+        rebalances = StreamsRebalancer(self.groups, settings, timers, counters)
+        self.heartbeats = StreamsHeartbeats(
             self.groups, all_groups, self._new_group, topics, rebalances, self._sessions, settings
         )
 
@@ -99,9 +104,9 @@ class StreamsGroups:
 
     # ---- requests
 
-    def describe(self, group_ids: Iterable[str]) -> Outcome[list[DescribedGroup]]:
+    def describe(self, group_ids: Iterable[str]) -> CoordinatorResult[list[DescribedGroup]]:
         described = [self._describe(group_id) for group_id in group_ids]
-        return Outcome(described, saw=tuple(group.group_id for group in described))
+        return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
 
     def _describe(self, group_id: str) -> DescribedGroup:
         if group_id in self.groups:

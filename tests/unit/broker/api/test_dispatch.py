@@ -10,7 +10,7 @@ from broker.api import dispatch
 from broker.api.api import FORWARDED, TABLE, Api, ListenerKind, served_on
 from broker.api.handlers.errors import error_response
 from broker.cluster.channel import FORWARDABLE
-from broker.environment import grouping
+from broker.environment import time_slicing
 from broker.environment.deferred import all_done
 from broker.network.server.connection import Connection
 from broker.network.server.outcome import CloseConnection, Parked
@@ -230,9 +230,9 @@ async def test_what_takes_long_is_read_and_answered_in_turns_and_in_order(
     ]
     at_once = [await client.ask(*each) for each in asked]
     monkeypatch.setattr(dispatch, "LONG_REQUEST_BYTES", 0)
-    for module in (dispatch, grouping):
+    for module in (dispatch, time_slicing):
         monkeypatch.setattr(module, "SLICE_S", -1.0)
-    monkeypatch.setattr(grouping, "STEPS_BETWEEN_CLOCK_READS", 1)
+    monkeypatch.setattr(time_slicing, "STEPS_BETWEEN_CLOCK_READS", 1)
     for request, version, _ in asked:
         client.send(request, version)
     assert [await client.receive(cls, version) for _, version, cls in asked] == at_once

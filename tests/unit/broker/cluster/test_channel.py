@@ -15,10 +15,10 @@ from broker.api.dispatch import Dispatcher
 from broker.api.handlers.context import ControllerServices
 from broker.cluster.channel import ClusterControllerChannel
 from broker.cluster.envelope import read_response, unwrap, wrap
-from broker.controller.broker_watch import BrokerWatch
+from broker.controller.broker_monitor import BrokerMonitor
 from broker.controller.requests import ControllerRequests
 from broker.environment.environment import SystemClock, SystemRandom, ThreadExecutor
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.network.server.listeners import Server, ServerLimits
 from broker.network.sockets import bind
@@ -45,7 +45,7 @@ class RemoteController:
         self.node = Node()
         self.id = node_id
         self.port = 0
-        watch = BrokerWatch(node_id, self.node.controller, "PLAINTEXT", self._accepts)
+        watch = BrokerMonitor(node_id, self.node.controller, "PLAINTEXT", self._accepts)
         # Raft's own requests are tried elsewhere.
         self.quotas = no_quotas(SystemClock())
         self.requests = ControllerRequests(self.node.controller, cast(Any, None), watch, self.quotas.mutations)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.cluster.registration import BrokerIdentity, BrokerLifecycle, BrokerState, RegistrationFailed
+from broker.cluster.registration import BrokerIdentity, BrokerLifecycle, BrokerState, RegistrationError
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE
 from broker.metadata.publishers import LoaderManifest
@@ -149,7 +149,7 @@ async def test_refused_registrations_are_tried_again_until_time_is_up() -> None:
     bench.lifecycle.start()
     await until(lambda: len(bench.controller.requests) >= 3)
     bench.clock.now_s += 11
-    with pytest.raises(RegistrationFailed, match="DUPLICATE_BROKER_REGISTRATION"):
+    with pytest.raises(RegistrationError, match="DUPLICATE_BROKER_REGISTRATION"):
         await bench.lifecycle.wait_until_caught_up()
     await bench.lifecycle.close()
 
@@ -158,7 +158,7 @@ async def test_a_broker_of_another_cluster_gives_up_at_once() -> None:
     bench = Bench()
     bench.controller.answer = lambda request: ErrorCode.INCONSISTENT_CLUSTER_ID
     bench.lifecycle.start()
-    with pytest.raises(RegistrationFailed, match="INCONSISTENT_CLUSTER_ID"):
+    with pytest.raises(RegistrationError, match="INCONSISTENT_CLUSTER_ID"):
         await bench.lifecycle.wait_until_caught_up()
     await bench.lifecycle.close()
 

@@ -8,8 +8,8 @@ import pytest
 
 from broker.controller.acls import WIDE_MAX, create_acls, delete_acls
 from broker.controller.requests import ControllerRequests
-from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, View
-from broker.environment.grouping import done
+from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, ControllerView
+from broker.environment.time_slicing import done
 from broker.security.acl_filter import FEW
 from broker.security.origin import Origin
 from protocol.acls import ANY, Operation, PatternType, Permission, ResourceType
@@ -48,7 +48,7 @@ def a_filter(**other: Any) -> DeleteAclsRequest.DeleteAclsFilter:
     return DeleteAclsRequest.DeleteAclsFilter(**(values | other))
 
 
-def with_acls(*creations: Creation) -> View:
+def with_acls(*creations: Creation) -> ControllerView:
     view = view_of()
     outcome = done(create_acls(view, CreateAclsRequest(creations=list(creations)), SeededRandom()))
     assert not any(result.error_code for result in outcome.response.results)
@@ -78,7 +78,7 @@ def test_hosts_are_refused_as_by_kafka(host: str, code: int) -> None:
     assert [each.error_code for each in older.response.results] == [expected]
 
 
-def names(view: View) -> list[str]:
+def names(view: ControllerView) -> list[str]:
     return sorted(acl.resource_name for acl in view.image.acls.acls.values())
 
 

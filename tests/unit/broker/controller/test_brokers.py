@@ -9,8 +9,8 @@ import pytest
 from broker.controller import brokers
 from broker.controller.brokers import RegistrationContext, next_control_state, register_broker
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
-from broker.controller.view import View
-from broker.environment.grouping import done
+from broker.controller.view import ControllerView
+from broker.environment.time_slicing import done
 from broker.metadata.partitions import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import METADATA_VERSION
@@ -201,7 +201,7 @@ TOPIC = topic_records(
 
 
 def heartbeat_records(
-    view: View, request: BrokerHeartbeatRequest, current: BrokerControlState, following: BrokerControlState
+    view: ControllerView, request: BrokerHeartbeatRequest, current: BrokerControlState, following: BrokerControlState
 ) -> list[Any]:
     return messages(done(brokers.heartbeat_records(view, request, current, following)))
 

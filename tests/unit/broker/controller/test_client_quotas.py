@@ -10,7 +10,7 @@ import pytest
 
 from broker.controller.client_quotas import alter_client_quotas
 from broker.controller.topics import create_partitions, create_topics, delete_topics
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest
 from protocol.messages.create_partitions import CreatePartitionsRequest

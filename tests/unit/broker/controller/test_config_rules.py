@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from broker.controller.config_rules import ConfigRulesOfNode
+from broker.controller.config_rules import NodeConfigRules
 from broker.metadata.image import ConfigResource, ResourceType
 from config.properties import load_node_config
 from protocol.errors import ApiError, ErrorCode
@@ -14,8 +14,8 @@ GROUP = ConfigResource(ResourceType.GROUP, "shop")
 
 
 @pytest.fixture
-def rules() -> ConfigRulesOfNode:
-    return ConfigRulesOfNode(load_node_config(overrides=["min.insync.replicas=2"]).config)
+def rules() -> NodeConfigRules:
+    return NodeConfigRules(load_node_config(overrides=["min.insync.replicas=2"]).config)
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ def rules() -> ConfigRulesOfNode:
         (GROUP, {"consumer.session.timeout.ms": "50000"}),
     ],
 )
-def test_what_is_valid_passes(rules: ConfigRulesOfNode, resource: ConfigResource, config: dict[str, str]) -> None:
+def test_what_is_valid_passes(rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str]) -> None:
     rules.validate(resource, config, {})
 
 
@@ -47,14 +47,14 @@ def test_what_is_valid_passes(rules: ConfigRulesOfNode, resource: ConfigResource
     ],
 )
 def test_what_is_not_valid_has_an_error_code(
-    rules: ConfigRulesOfNode, resource: ConfigResource, config: dict[str, str], code: ErrorCode
+    rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str], code: ErrorCode
 ) -> None:
     with pytest.raises(ApiError) as caught:
         rules.validate(resource, config, {})
     assert caught.value.code == code
 
 
-def test_lists_and_defaults(rules: ConfigRulesOfNode) -> None:
+def test_lists_and_defaults(rules: NodeConfigRules) -> None:
     assert rules.is_list(ResourceType.TOPIC, "cleanup.policy")
     assert not rules.is_list(ResourceType.TOPIC, "retention.ms")
     assert not rules.is_list(ResourceType.TOPIC, "unknown")
@@ -62,7 +62,7 @@ def test_lists_and_defaults(rules: ConfigRulesOfNode) -> None:
     assert rules.default_value(ResourceType.BROKER, "log.retention.ms") is None
 
 
-def test_the_value_in_force(rules: ConfigRulesOfNode) -> None:
+def test_the_value_in_force(rules: NodeConfigRules) -> None:
     key = "min.insync.replicas"
     assert rules.topic_value(key, {}, {}, {}) == "2"
     assert rules.topic_value(key, {}, {}, {key: "3"}) == "3"
@@ -71,14 +71,14 @@ def test_the_value_in_force(rules: ConfigRulesOfNode) -> None:
     assert rules.topic_value(key, {}, {}, {}) == "2"
 
 
-def test_what_another_brokers_file_allows_does_not_matter(rules: ConfigRulesOfNode) -> None:
+def test_what_another_brokers_file_allows_does_not_matter(rules: NodeConfigRules) -> None:
     broker = {"listeners": "EXTERNAL://:1", "min.insync.replicas": "4", "log.segment.bytes": "many"}
     assert rules.topic_value("min.insync.replicas", {}, broker, {}) == "4"
     assert rules.topic_value("segment.bytes", {}, broker, {}) == "1073741824"
     assert rules.topic_value("segment.ms", {}, {"log.roll.ms": "0"}, {}) == "604800000"
 
 
-def test_all_values_in_force(rules: ConfigRulesOfNode) -> None:
+def test_all_values_in_force(rules: NodeConfigRules) -> None:
     entries = rules.effective_topic_config({"retention.ms": "5"}, {}, {"log.segment.bytes": "2000000"})
     sources = {entry.name: (entry.value, entry.source) for entry in entries}
     assert len(entries) == 37

@@ -10,14 +10,14 @@ import pytest
 from broker.cluster.channel import ClusterControllerChannel
 from broker.controller import broker_sessions
 from broker.controller.controller import Controller
-from broker.controller.periodic_tasks import Timing
+from broker.controller.periodic_tasks import TaskIntervals
 from broker.controller.requests import ControllerRequests
-from broker.controller.view import Settings
-from broker.environment import grouping
+from broker.controller.view import ControllerSettings
+from broker.environment import time_slicing
 from broker.metadata.bootstrap import BootstrapMetadata, default_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
-from broker.metadata.refusals import MetadataRefused
+from broker.metadata.unsupported import UnsupportedMetadataError
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import METADATA_VERSION
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -52,7 +52,7 @@ from tests.support.controller import (
 from tests.support.quotas import no_quotas
 from tests.support.waiting import until
 
-NO_TIMERS = Timing(9.0, None, None, None)
+NO_TIMERS = TaskIntervals(9.0, None, None, None)
 
 
 class Node:
@@ -62,7 +62,7 @@ class Node:
         self,
         quorum: FakeQuorum | None = None,
         *,
-        timing: Timing = NO_TIMERS,
+        timing: TaskIntervals = NO_TIMERS,
         bootstrap: BootstrapMetadata | None = None,
         local_incarnation: int | None = None,
         clock: ManualClock | None = None,
@@ -73,7 +73,7 @@ class Node:
         self.loader = MetadataLoader(self.clock, lambda: self.quorum.high_watermark, self.faults.append)
         self.cache = MetadataCache(lambda: 1)
         self.controller = Controller(
-            Settings(node_id=1, cluster_id=CLUSTER_ID),
+            ControllerSettings(node_id=1, cluster_id=CLUSTER_ID),
             rules(),
             self.quorum,
             self.loader,
@@ -220,7 +220,7 @@ async def hurried(monkeypatch: pytest.MonkeyPatch) -> Node:
     node.quorum.elect()
     await until(lambda: node.controller.is_active)
     await node.register()
-    monkeypatch.setattr(grouping, "STEPS_BETWEEN_CLOCK_READS", 1)
+    monkeypatch.setattr(time_slicing, "STEPS_BETWEEN_CLOCK_READS", 1)
     return node
 
 
@@ -267,7 +267,7 @@ async def test_levels_that_are_not_served_stop_the_node_before_it_writes() -> No
     node.quorum.elect()
     assert not node.controller.is_active and node.quorum.records() == []
     (fault,) = node.faults
-    assert isinstance(fault, MetadataRefused) and "barnabas format" in str(fault)
+    assert isinstance(fault, UnsupportedMetadataError) and "barnabas format" in str(fault)
 
     node = Node()
     node.quorum.write(BOOTSTRAPPED, level_record("streams.version", 2))
@@ -427,7 +427,7 @@ async def test_silent_brokers_are_fenced() -> None:
 
 async def test_very_many_partitions_go_on_in_turn_without_a_broker(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(broker_sessions, "PARTITIONS_AT_ONCE", 2)
-    monkeypatch.setattr(grouping, "STEPS_BETWEEN_CLOCK_READS", 1)
+    monkeypatch.setattr(time_slicing, "STEPS_BETWEEN_CLOCK_READS", 1)
     node = Node(timing=NO_TIMERS, clock=HurriedClock())
     node.quorum.write(BOOTSTRAPPED, broker_record(1), broker_record(2))
     shared = [partition_record([2, 1], leader=2) for _ in range(5)]

@@ -8,8 +8,8 @@ import pytest
 
 from broker.controller.credentials import handle
 from broker.controller.delegation_tokens import remove_expired_tokens
-from broker.controller.view import Outcome, Settings, View
-from broker.environment.grouping import done
+from broker.controller.view import ControllerResult, ControllerSettings, ControllerView
+from broker.environment.time_slicing import done
 from broker.metadata.image_records import VersionedRecord
 from broker.security.tokens import TokenSecret, TokenSettings
 from protocol.errors import ErrorCode
@@ -29,19 +29,19 @@ Upsertion = AlterUserScramCredentialsRequest.ScramCredentialUpsertion
 Renewer = CreateDelegationTokenRequest.CreatableRenewers
 
 SECRET = TokenSecret("secret")
-SETTINGS = Settings(1, CLUSTER_ID, tokens=TokenSettings(SECRET, max_lifetime_ms=10_000, renewal_ms=4_000))
+SETTINGS = ControllerSettings(1, CLUSTER_ID, tokens=TokenSettings(SECRET, max_lifetime_ms=10_000, renewal_ms=4_000))
 
 
 class Bench:
-    def __init__(self, *records: VersionedRecord, settings: Settings = SETTINGS) -> None:
-        self.view: View = view_of(*records, settings=settings)
+    def __init__(self, *records: VersionedRecord, settings: ControllerSettings = SETTINGS) -> None:
+        self.view: ControllerView = view_of(*records, settings=settings)
         self.clock = ManualClock()
         self.random = SeededRandom()
         self.written: list[Message] = []
 
     def ask(self, request: Message, requester: str = "User:alice", version: int = 3) -> Message:
         decided = handle(self.view, request, version, requester, self.clock, self.random)
-        outcome = decided if isinstance(decided, Outcome) else done(decided)
+        outcome = decided if isinstance(decided, ControllerResult) else done(decided)
         self.write(outcome.records)
         return outcome.response
 
@@ -137,7 +137,9 @@ def test_a_token_for_another() -> None:
 
 
 def test_tokens_that_are_refused() -> None:
-    assert create(Bench(settings=Settings(1, CLUSTER_ID))).error_code == ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
+    assert (
+        create(Bench(settings=ControllerSettings(1, CLUSTER_ID))).error_code == ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
+    )
     bench = Bench()
     group = Renewer(principal_type="Group", principal_name="bob")
     assert create(bench, renewers=[group]).error_code == ErrorCode.INVALID_PRINCIPAL_TYPE

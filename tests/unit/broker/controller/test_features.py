@@ -8,7 +8,7 @@ import pytest
 
 from broker.controller.features import FeatureContext, UpgradeType, update_features
 from broker.controller.producer_ids import allocate_producer_ids
-from broker.controller.view import Outcome, Settings, View
+from broker.controller.view import ControllerResult, ControllerSettings, ControllerView
 from broker.metadata.image import ResourceType
 from config.zookeeper import COMPATIBLE_RELEASE
 from protocol.errors import ApiError, ErrorCode
@@ -41,8 +41,12 @@ UP, SAFE, UNSAFE = UpgradeType
 
 
 def update(
-    view: View, *updates: tuple[str, int, int], validate_only: bool = False, kraft_version: int = 1, version: int = 2
-) -> Outcome[Any]:
+    view: ControllerView,
+    *updates: tuple[str, int, int],
+    validate_only: bool = False,
+    kraft_version: int = 1,
+    version: int = 2,
+) -> ControllerResult[Any]:
     request = UpdateFeaturesRequest(
         feature_updates=[
             UpdateFeaturesRequest.FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind)
@@ -110,7 +114,7 @@ def test_every_broker_and_controller_must_serve_the_level() -> None:
     old = RegisterBrokerRecord(broker_id=4, broker_epoch=1, log_dirs=[b"0" * 16])  # type: ignore[list-item]
     outcome = update(view_of((old, 4)), ("group.version", 1, UP))
     assert "Broker 4" in outcome.response.response.error_message
-    view = view_of(settings=Settings(1, CLUSTER_ID, voter_ids=(1, 2)))
+    view = view_of(settings=ControllerSettings(1, CLUSTER_ID, voter_ids=(1, 2)))
     assert "Controller 2" in update(view, ("group.version", 1, UP)).response.response.error_message
 
 

@@ -20,8 +20,8 @@ from broker.controller.brokers import RegistrationContext, register_broker
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.reassignment import alter_partition_reassignments
 from broker.controller.topics import create_partitions, create_topics, delete_topics
-from broker.controller.view import Settings, View
-from broker.environment.grouping import done
+from broker.controller.view import ControllerSettings, ControllerView
+from broker.environment.time_slicing import done
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
 from broker.metadata.image_records import VersionedRecord, image_records
 from broker.metadata.partitions import RECOVERED
@@ -63,8 +63,8 @@ class Histories(RuleBasedStateMachine):
         self.epochs: dict[tuple[Uuid, int], tuple[int, int]] = {}
 
     @property
-    def view(self) -> View:
-        return View(self.image, RULES, Settings(1, CLUSTER_ID))
+    def view(self) -> ControllerView:
+        return ControllerView(self.image, RULES, ControllerSettings(1, CLUSTER_ID))
 
     def write(self, records: Sequence[VersionedRecord]) -> None:
         self.log += records

@@ -10,8 +10,8 @@ import pytest
 from broker.controller.alter_partition import alter_partition, assign_replicas_to_directories
 from broker.controller.leadership import balance_leaders, elect_leaders, elect_unclean_leaders
 from broker.controller.reassignment import alter_partition_reassignments, list_partition_reassignments
-from broker.controller.view import View
-from broker.environment.grouping import done
+from broker.controller.view import ControllerView
+from broker.environment.time_slicing import done
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, RECOVERING
 from protocol.errors import ApiError, ErrorCode
@@ -74,7 +74,7 @@ def led_partition(**values: Any) -> list[VersionedRecord]:
     return topic_records("t", 1, [partition_record([1, 2, 3], **values)])
 
 
-def alter(view: View, request: AlterPartitionRequest) -> tuple[list[Any], Any]:
+def alter(view: ControllerView, request: AlterPartitionRequest) -> tuple[list[Any], Any]:
     outcome = done(alter_partition(view, request))
     assert not outcome.is_atomic
     return messages(outcome.records), outcome.response.topics[0].partitions[0]
@@ -155,7 +155,7 @@ def test_the_recovered_leader_says_so() -> None:
 
 
 def elect(
-    view: View, election_type: int, partitions: list[int] | None, topic: str = "t"
+    view: ControllerView, election_type: int, partitions: list[int] | None, topic: str = "t"
 ) -> tuple[list[Any], list[int]]:
     wanted = None
     if partitions is not None:
@@ -223,7 +223,7 @@ def test_leaderless_partitions_get_unclean_leaders_where_that_is_allowed() -> No
 # ---- directories
 
 
-def assign(view: View, directory: Uuid, topic_id: Uuid, *indexes: int) -> tuple[list[Any], list[int]]:
+def assign(view: ControllerView, directory: Uuid, topic_id: Uuid, *indexes: int) -> tuple[list[Any], list[int]]:
     request = AssignReplicasToDirsRequest(
         broker_id=1,
         broker_epoch=10,
@@ -272,7 +272,7 @@ def test_old_metadata_versions_know_no_directories() -> None:
 
 
 def reassign(
-    view: View, replicas: list[int] | None, *, index: int = 0, name: str = "t", may_resize: bool = True
+    view: ControllerView, replicas: list[int] | None, *, index: int = 0, name: str = "t", may_resize: bool = True
 ) -> tuple[list[Any], int]:
     entry = AlterPartitionReassignmentsRequest.ReassignablePartition(partition_index=index, replicas=replicas)
     request = AlterPartitionReassignmentsRequest(

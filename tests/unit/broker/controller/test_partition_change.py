@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from broker.controller.partition_change import Election, PartitionChange, Reassignment, Revert
-from broker.controller.view import View
+from broker.controller.partition_change import ElectionType, PartitionChange, Reassignment, ReassignmentRevert
+from broker.controller.view import ControllerView
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, NO_LEADER_CHANGE, RECOVERED, RECOVERING, PartitionRegistration
 from broker.metadata.registrations import LOST_DIRECTORY
@@ -32,7 +32,7 @@ MIN_ISR_2 = config_record(2, "t", "min.insync.replicas", "2")
 def change_of(
     partition: PartitionRecord, *more: VersionedRecord, brokers: tuple[int, ...] = (1, 2, 3)
 ) -> tuple[PartitionChange, PartitionRegistration]:
-    view: View = view_of(*cluster(*brokers), *topic_records("t", 1, [partition]), *more)
+    view: ControllerView = view_of(*cluster(*brokers), *topic_records("t", 1, [partition]), *more)
     topic = view.image.topics.by_name["t"]
     return PartitionChange(view, topic, 0, topic.partitions[0]), topic.partitions[0]
 
@@ -65,7 +65,7 @@ def isr(*members: int) -> Callable[[PartitionChange], None]:
     return set_up
 
 
-def elect(election: Election) -> Callable[[PartitionChange], None]:
+def elect(election: ElectionType) -> Callable[[PartitionChange], None]:
     def set_up(change: PartitionChange) -> None:
         change.election = election
 
@@ -97,22 +97,22 @@ def test_before_3_6_a_shrinking_isr_bumps_the_leader_epoch() -> None:
     ("partition", "brokers", "election", "leader", "new_isr", "recovery"),
     [
         # The leader is gone: the first live member of the ISR, in the order of replicas.
-        (partition_record([1, 2, 3]), (2, 3), Election.ONLINE, 2, None, -1),
-        (partition_record([1, 2, 3], isr=[3, 1], leader=1), (2, 3), Election.ONLINE, 3, None, -1),
+        (partition_record([1, 2, 3]), (2, 3), ElectionType.ONLINE, 2, None, -1),
+        (partition_record([1, 2, 3], isr=[3, 1], leader=1), (2, 3), ElectionType.ONLINE, 3, None, -1),
         # Nobody in sync is alive.
-        (partition_record([1, 2, 3], isr=[1]), (2, 3), Election.ONLINE, NO_LEADER, None, -1),
-        (partition_record([1, 2, 3], isr=[1]), (2, 3), Election.UNCLEAN, 2, [2], RECOVERING),
-        (partition_record([1, 2, 3], isr=[1], recovery_state=RECOVERING), (3,), Election.UNCLEAN, 3, [3], -1),
+        (partition_record([1, 2, 3], isr=[1]), (2, 3), ElectionType.ONLINE, NO_LEADER, None, -1),
+        (partition_record([1, 2, 3], isr=[1]), (2, 3), ElectionType.UNCLEAN, 2, [2], RECOVERING),
+        (partition_record([1, 2, 3], isr=[1], recovery_state=RECOVERING), (3,), ElectionType.UNCLEAN, 3, [3], -1),
         # The preferred one only if in sync; otherwise the present leader stays.
-        (partition_record([1, 2, 3], leader=2), (1, 2, 3), Election.PREFERRED, 1, None, -1),
-        (partition_record([1, 2, 3], leader=NO_LEADER, isr=[3]), (1, 2, 3), Election.PREFERRED, 3, None, -1),
-        (partition_record([1, 2, 3], leader=NO_LEADER, isr=[1]), (2, 3), Election.PREFERRED, None, None, -1),
+        (partition_record([1, 2, 3], leader=2), (1, 2, 3), ElectionType.PREFERRED, 1, None, -1),
+        (partition_record([1, 2, 3], leader=NO_LEADER, isr=[3]), (1, 2, 3), ElectionType.PREFERRED, 3, None, -1),
+        (partition_record([1, 2, 3], leader=NO_LEADER, isr=[1]), (2, 3), ElectionType.PREFERRED, None, None, -1),
     ],
 )
 def test_elections(
     partition: PartitionRecord,
     brokers: tuple[int, ...],
-    election: Election,
+    election: ElectionType,
     leader: int | None,
     new_isr: list[int] | None,
     recovery: int,
@@ -129,7 +129,7 @@ def test_elections(
 
 def test_a_preferred_election_without_need_changes_nothing() -> None:
     change, _ = change_of(partition_record([1, 2, 3], isr=[2, 3], leader=2))
-    change.election = Election.PREFERRED
+    change.election = ElectionType.PREFERRED
     assert built(change) is None
 
 
@@ -141,7 +141,7 @@ def test_the_last_member_stays_in_the_isr_without_elr() -> None:
 def test_a_replica_in_a_lost_directory_cannot_lead() -> None:
     partition = partition_record([1, 2], isr=[1, 2], leader=NO_LEADER)
     partition.directories = [LOST_DIRECTORY, uuid(102)]
-    assert made(partition, elect(Election.ONLINE)).leader == 2
+    assert made(partition, elect(ElectionType.ONLINE)).leader == 2
 
 
 def test_with_elr_whoever_left_a_small_isr_stays_eligible() -> None:
@@ -160,14 +160,14 @@ def test_with_elr_the_isr_may_be_empty_and_the_last_leader_is_remembered() -> No
 
 def test_an_eligible_replica_is_elected_cleanly() -> None:
     partition = partition_record([1, 2, 3], isr=[], leader=NO_LEADER, elr=[1, 2], last_known_elr=[1])
-    record = made(partition, elect(Election.ONLINE), ELR, MIN_ISR_2, brokers=(2, 3))
+    record = made(partition, elect(ElectionType.ONLINE), ELR, MIN_ISR_2, brokers=(2, 3))
     assert (record.leader, record.isr, record.eligible_leader_replicas) == (2, [2], [1])
     assert record.leader_recovery_state == -1 and record.last_known_elr == []
 
 
 def test_the_last_known_leader_is_elected_uncleanly_when_nobody_is_eligible() -> None:
     partition = partition_record([1, 2, 3], isr=[], leader=NO_LEADER, elr=[], last_known_elr=[1])
-    record = made(partition, elect(Election.ONLINE), ELR, MIN_ISR_2)
+    record = made(partition, elect(ElectionType.ONLINE), ELR, MIN_ISR_2)
     assert (record.leader, record.isr, record.leader_recovery_state) == (1, [1], RECOVERING)
     assert record.last_known_elr == []
 
@@ -212,12 +212,16 @@ def test_reassignments_and_their_reverts() -> None:
     assert Reassignment.between([1, 2], [3, 2]) == Reassignment((3, 2, 1), (1,), (3,))
     assert Reassignment.between([1, 2], [2, 1]) == Reassignment((2, 1), (), ())
 
-    def revert(record: PartitionRecord) -> Revert:
+    def revert(record: PartitionRecord) -> ReassignmentRevert:
         _, partition = change_of(record)
-        return Revert.of(partition)
+        return ReassignmentRevert.of(partition)
 
-    assert revert(partition_record([3, 2, 1], isr=[1, 3], adding=[3], removing=[1])) == Revert((2, 1), (1,), False)
-    assert revert(partition_record([3, 2, 1], isr=[3], adding=[3], removing=[1])) == Revert((2, 1), (2,), True)
+    assert revert(partition_record([3, 2, 1], isr=[1, 3], adding=[3], removing=[1])) == ReassignmentRevert(
+        (2, 1), (1,), False
+    )
+    assert revert(partition_record([3, 2, 1], isr=[3], adding=[3], removing=[1])) == ReassignmentRevert(
+        (2, 1), (2,), True
+    )
     with pytest.raises(ApiError):
         revert(partition_record([3], isr=[3], adding=[3]))
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from broker.controller.placement import Placer
+from broker.controller.placement import ReplicaPlacer
 from broker.metadata.image import ClusterImage
 from broker.metadata.image_records import VersionedRecord
 from protocol.errors import ApiError
@@ -32,7 +32,7 @@ def clusters(draw: st.DrawFn) -> ClusterImage:
 def test_a_placement_is_one_or_there_is_none(cluster: ClusterImage, count: int, factor: int, seed: int) -> None:
     unfenced = {broker.id for broker in cluster.brokers.values() if not broker.fenced}
     try:
-        placements = list(Placer(cluster, SeededRandom(seed)).place(count, factor))
+        placements = list(ReplicaPlacer(cluster, SeededRandom(seed)).place(count, factor))
     except ApiError:
         assert not unfenced or factor > len(cluster.brokers)
         return
@@ -44,7 +44,7 @@ def test_a_placement_is_one_or_there_is_none(cluster: ClusterImage, count: int, 
 
 def test_leaders_and_replicas_are_spread_evenly() -> None:
     cluster = cluster_of(*(broker_record(broker_id) for broker_id in range(4)))
-    placements = list(Placer(cluster, SeededRandom()).place(40, 3))
+    placements = list(ReplicaPlacer(cluster, SeededRandom()).place(40, 3))
     assert set(Counter(replicas[0] for replicas in placements).values()) == {10}
     assert set(Counter(broker for replicas in placements for broker in replicas).values()) == {30}
 
@@ -53,7 +53,7 @@ def test_leaders_and_replicas_are_spread_evenly() -> None:
 @settings(deadline=None, max_examples=20)
 def test_no_rack_twice_while_there_are_others(seed: int) -> None:
     records = [broker_record(broker_id, rack=f"rack{broker_id % 3}") for broker_id in range(6)]
-    for replicas in Placer(cluster_of(*records), SeededRandom(seed)).place(30, 3):
+    for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom(seed)).place(30, 3):
         assert {broker_id % 3 for broker_id in replicas} == {0, 1, 2}
 
 
@@ -79,7 +79,7 @@ def processes(hosts: int, each: int, racks: int = 0) -> list[VersionedRecord]:
 def test_no_host_twice_while_there_are_others(hosts: int, each: int, racks: int, seed: int) -> None:
     # Where a host of each rack is enough for its share of the replicas.
     factor = min(3, 2 * (hosts // 2)) if racks == 2 else 3
-    for replicas in Placer(cluster_of(*processes(hosts, each, racks)), SeededRandom(seed)).place(50, factor):
+    for replicas in ReplicaPlacer(cluster_of(*processes(hosts, each, racks)), SeededRandom(seed)).place(50, factor):
         assert len(hosts_of(replicas)) == factor, replicas
 
 
@@ -89,24 +89,24 @@ def test_no_host_twice_with_the_host_for_a_rack() -> None:
         for host in (1, 2, 3)
         for process in range(4)
     ]
-    for replicas in Placer(cluster_of(*records), SeededRandom()).place(200, 3):
+    for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom()).place(200, 3):
         assert hosts_of(replicas) == {1, 2, 3}
 
 
 def test_no_host_twice_where_hosts_have_more_brokers_than_others() -> None:
     records = [*processes(3, 1), broker_record(1001, host="host1"), broker_record(2001, host="host1")]
-    for replicas in Placer(cluster_of(*records), SeededRandom()).place(100, 3):
+    for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom()).place(100, 3):
         assert hosts_of(replicas) == {1, 2, 3}
 
 
 def test_hosts_do_not_make_the_spread_uneven() -> None:
-    placements = list(Placer(cluster_of(*processes(3, 4)), SeededRandom()).place(120, 3))
+    placements = list(ReplicaPlacer(cluster_of(*processes(3, 4)), SeededRandom()).place(120, 3))
     assert set(Counter(replicas[0] for replicas in placements).values()) == {10}
     assert set(Counter(broker for replicas in placements for broker in replicas).values()) == {30}
 
 
 def test_more_replicas_than_hosts_are_spread_as_far_as_they_go() -> None:
-    for replicas in Placer(cluster_of(*processes(2, 3)), SeededRandom()).place(40, 4):
+    for replicas in ReplicaPlacer(cluster_of(*processes(2, 3)), SeededRandom()).place(40, 4):
         assert sorted(Counter(broker_id % 1000 for broker_id in replicas).values()) == [2, 2]
 
 
@@ -120,29 +120,29 @@ def test_a_name_that_all_share_does_not_make_them_one_host() -> None:
         return registered, version
 
     records = [record(1000 * process + host, f"node{host}") for host in (1, 2) for process in range(2)]
-    for replicas in Placer(cluster_of(*records), SeededRandom()).place(20, 2):
+    for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom()).place(20, 2):
         assert hosts_of(replicas) == {1, 2}
 
 
 def test_unfenced_brokers_come_before_other_hosts() -> None:
     records = [broker_record(1, host="a"), broker_record(2, host="a"), broker_record(3, host="b", fenced=True)]
-    for replicas in Placer(cluster_of(*records), SeededRandom()).place(10, 2):
+    for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom()).place(10, 2):
         assert set(replicas) == {1, 2}
 
 
 def test_brokers_on_their_way_down_or_cordoned_take_nothing() -> None:
     cordon = BrokerRegistrationChangeRecord(broker_id=3, broker_epoch=10, cordoned_log_dirs=[uuid(103)])
     cluster = cluster_of(broker_record(1), broker_record(2, in_controlled_shutdown=True), broker_record(3), (cordon, 3))
-    assert list(Placer(cluster, SeededRandom()).place(3, 1)) == [[1]] * 3
+    assert list(ReplicaPlacer(cluster, SeededRandom()).place(3, 1)) == [[1]] * 3
     with pytest.raises(ApiError):
-        Placer(cluster, SeededRandom()).place(1, 2)
+        ReplicaPlacer(cluster, SeededRandom()).place(1, 2)
 
 
 def test_a_broker_fenced_after_its_shutdown_counts_again() -> None:
     cluster = cluster_of(broker_record(1), broker_record(2, fenced=True, in_controlled_shutdown=True))
-    assert list(Placer(cluster, SeededRandom()).place(1, 2)) == [[1, 2]]
+    assert list(ReplicaPlacer(cluster, SeededRandom()).place(1, 2)) == [[1, 2]]
 
 
 def test_one_unfenced_broker_leads_everything() -> None:
     cluster = cluster_of(broker_record(1), broker_record(2, fenced=True))
-    assert list(Placer(cluster, SeededRandom()).place(5, 2)) == [[1, 2]] * 5
+    assert list(ReplicaPlacer(cluster, SeededRandom()).place(5, 2)) == [[1, 2]] * 5

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from broker.controller.topics import create_partitions, create_topics, delete_topics
-from broker.controller.view import Settings, View
-from broker.environment.grouping import done
+from broker.controller.view import ControllerSettings, ControllerView
+from broker.environment.time_slicing import done
 from broker.metadata.image import ResourceType
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
@@ -39,7 +39,7 @@ Assignment = CreateTopicsRequest.CreatableReplicaAssignment
 
 
 def create(
-    view: View, *topics: Topic, validate_only: bool = False, version: int = 7
+    view: ControllerView, *topics: Topic, validate_only: bool = False, version: int = 7
 ) -> tuple[list[object], CreateTopicsResponse]:
     request = CreateTopicsRequest(topics=list(topics), validate_only=validate_only)
     outcome = done(create_topics(view, request, SeededRandom(), version))
@@ -83,7 +83,9 @@ def test_old_versions_are_not_told_what_the_topic_is_like() -> None:
 
 
 def test_minus_one_stands_for_the_brokers_defaults() -> None:
-    view = view_of(*cluster(1, 2, 3), settings=Settings(1, CLUSTER_ID, default_replication_factor=2, num_partitions=4))
+    view = view_of(
+        *cluster(1, 2, 3), settings=ControllerSettings(1, CLUSTER_ID, default_replication_factor=2, num_partitions=4)
+    )
     records, response = create(view, Topic(name="t", num_partitions=-1, replication_factor=-1))
     assert response.topics[0].num_partitions == 4 and response.topics[0].replication_factor == 2
     assert all(len(record.replicas) == 2 for record in records if isinstance(record, PartitionRecord))
@@ -226,7 +228,7 @@ def test_names_that_share_folders(ignores_letter_case: bool) -> None:
 # ---- deletion
 
 
-def delete(view: View, request: DeleteTopicsRequest, version: int = 6) -> tuple[list[object], list[Any]]:
+def delete(view: ControllerView, request: DeleteTopicsRequest, version: int = 6) -> tuple[list[object], list[Any]]:
     outcome = done(delete_topics(view, request, version))
     results = [(r.name, r.topic_id, r.error_code) for r in outcome.response.responses]
     return [record for record, _ in outcome.records], results
@@ -271,7 +273,7 @@ def test_refused_deletions(topics: list[DeleteTopicsRequest.DeleteTopicState], c
 
 @pytest.mark.parametrize(("version", "code"), [(2, ErrorCode.INVALID_REQUEST), (3, ErrorCode.TOPIC_DELETION_DISABLED)])
 def test_deletion_can_be_switched_off(version: int, code: ErrorCode) -> None:
-    view = view_of(*TWO_TOPICS, settings=Settings(1, CLUSTER_ID, delete_topic_enable=False))
+    view = view_of(*TWO_TOPICS, settings=ControllerSettings(1, CLUSTER_ID, delete_topic_enable=False))
     with pytest.raises(ApiError) as refusal:
         delete(view, DeleteTopicsRequest(topic_names=["a"]), version)
     assert refusal.value.code == code
@@ -284,7 +286,9 @@ Addition = CreatePartitionsRequest.CreatePartitionsTopic
 AdditionAssignment = CreatePartitionsRequest.CreatePartitionsAssignment
 
 
-def add(view: View, *topics: Addition, validate_only: bool = False) -> tuple[list[PartitionRecord], list[int]]:
+def add(
+    view: ControllerView, *topics: Addition, validate_only: bool = False
+) -> tuple[list[PartitionRecord], list[int]]:
     request = CreatePartitionsRequest(topics=list(topics), validate_only=validate_only)
     outcome = done(create_partitions(view, request, SeededRandom()))
     records = [record for record, _ in outcome.records]

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from broker.coordinator.runtime.replies import WaitingReplies
-from broker.coordinator.runtime.shard import NOTHING, Outcome, TimedOperation, TimerKey
+from broker.coordinator.runtime.replies import DeferredReplyQueue
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, TimedOperation, TimerKey
 from broker.coordinator.runtime.timers import KeyedTimers, LoopAlarms
 from broker.environment.environment import SystemClock
 from protocol.coordinator.partitioning import java_string_hash, partition_for, table_position
@@ -53,7 +53,7 @@ class TimersUnderTest:
         operation(0)
 
 
-def nothing(now_ms: int) -> Outcome[None]:
+def nothing(now_ms: int) -> CoordinatorResult[None]:
     return NOTHING
 
 
@@ -101,7 +101,7 @@ def test_cancelled_timers_and_timers_after_close_never_ring() -> None:
 def test_timer_may_schedule_itself_again() -> None:
     under_test = TimersUnderTest()
 
-    def again(now_ms: int) -> Outcome[None]:
+    def again(now_ms: int) -> CoordinatorResult[None]:
         under_test.timers.schedule(("a",), 10, again)
         return NOTHING
 
@@ -121,7 +121,7 @@ async def test_alarms_of_the_event_loop() -> None:
 
 class Waiting:
     def __init__(self) -> None:
-        self.replies = WaitingReplies()
+        self.replies = DeferredReplyQueue()
         self.done: list[tuple[str, ErrorCode]] = []
 
     def add(self, name: str, offset: int, deadline_s: float) -> None:

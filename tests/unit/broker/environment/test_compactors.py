@@ -12,7 +12,12 @@ from pathlib import Path
 import psutil
 import pytest
 
-from broker.environment.compactors import CompactionFailed, CompactorDied, CompactorProcess, NoCompactor
+from broker.environment.compactors import (
+    CompactionError,
+    CompactorDiedError,
+    CompactorProcess,
+    CompactorUnavailableError,
+)
 from broker.environment.environment import real_environment
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
@@ -107,7 +112,7 @@ async def test_it_is_killed(tmp_path: Path, compactor: CompactorProcess) -> None
     process_of(compactor).send_signal(signal.SIGTERM)  # which is for the node
     assert not compactor.is_gone
     process_of(compactor).kill()
-    with pytest.raises(CompactorDied, match=r"SIGKILL, as the kernel does where memory runs out"):
+    with pytest.raises(CompactorDiedError, match=r"SIGKILL, as the kernel does where memory runs out"):
         await compactor.report()
     assert compactor.is_gone
 
@@ -118,9 +123,9 @@ async def test_a_damaged_batch(tmp_path: Path, compactor: CompactorProcess) -> N
     data = bytearray(path.read_bytes())
     data[300] ^= 1
     path.write_bytes(data)
-    with pytest.raises(CompactionFailed, match=f"{path} at position 0: the checksum of the batch is wrong") as raised:
+    with pytest.raises(CompactionError, match=f"{path} at position 0: the checksum of the batch is wrong") as raised:
         await do(compactor, job_of(log))
-    assert not isinstance(raised.value, CompactorDied | NoCompactor)
+    assert not isinstance(raised.value, CompactorDiedError | CompactorUnavailableError)
     assert not list(path.parent.glob("*.cleaned"))
     replacements, _ = await do(compactor, job_of(filled_log(tmp_path / "good")))
     assert replacements, "the process goes on"
@@ -136,7 +141,7 @@ async def test_there_is_no_room(tmp_path: Path, compactor: CompactorProcess) -> 
     resource.prlimit(process_of(compactor).pid, resource.RLIMIT_FSIZE, (1000, most))
     await compactor.begin(job_of(log))
     reported = set()
-    with pytest.raises(CompactionFailed, match="File too large"):
+    with pytest.raises(CompactionError, match="File too large"):
         while isinstance(report := await compactor.report(), Replacement):
             reported.add(f"{report.base_offset:020d}.log.cleaned")
     assert {path.name for path in Path(log.directory).glob("*.log.cleaned")} == reported
@@ -170,8 +175,8 @@ async def test_it_cannot_be_started(
 ) -> None:
     job = job_of(filled_log(tmp_path))
     monkeypatch.setattr(sys, "executable", str(tmp_path / "nothing"))
-    with pytest.raises(NoCompactor, match="cannot be started"):
+    with pytest.raises(CompactorUnavailableError, match="cannot be started"):
         await compactor.begin(job)
     monkeypatch.setattr(sys, "executable", "/bin/false")
-    with pytest.raises(NoCompactor, match="ended with 1"):
+    with pytest.raises(CompactorUnavailableError, match="ended with 1"):
         await do(compactor, job)

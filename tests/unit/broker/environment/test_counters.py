@@ -1,6 +1,6 @@
 import pytest
 
-from broker.environment.counters import BOUNDS_S, Durations, RequestStats, TopicsStats
+from broker.environment.counters import BOUNDS_S, DurationHistogram, RequestStats, TopicsStats
 from broker.environment.error_counts import error_counting
 from protocol.errors import ErrorCode
 from protocol.messages.fetch import FetchResponse
@@ -11,7 +11,7 @@ from storage.validation import InvalidRecords
 
 
 def test_each_duration_falls_into_one_bucket() -> None:
-    durations = Durations()
+    durations = DurationHistogram()
     for duration_s in (0.0, BOUNDS_S[0], BOUNDS_S[0] * 1.01, BOUNDS_S[-1], BOUNDS_S[-1] * 2):
         durations.add(duration_s)
     assert durations.counts[:2] == [2, 1]
@@ -31,7 +31,7 @@ def test_a_request_that_waited_counts_like_one_that_did_not_but_for_the_wait() -
 
 
 def _only(duration_s: float) -> list[int]:
-    durations = Durations()
+    durations = DurationHistogram()
     durations.add(duration_s + 1e-9)
     return durations.counts
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from broker.environment import logs, output
-from broker.environment.output import WAITING_BYTES_MAX, Output
+from broker.environment.output import WAITING_BYTES_MAX, NonBlockingOutput
 
 LINE = "x" * 999
 
@@ -28,7 +28,7 @@ class Pipe:
         reader, writer = os.pipe()
         self.reader = io.FileIO(reader, "rb")
         self.writer = io.FileIO(writer, "wb")
-        self.said = Output(writer)
+        self.said = NonBlockingOutput(writer)
 
     def read_until(self, is_enough: Callable[[str], object]) -> str:
         text = ""

@@ -35,7 +35,7 @@ def test_a_start_that_fails_half_way_gives_everything_back(monkeypatch: pytest.M
     machine = Machine(1)
     machine.run(_nothing)
     with monkeypatch.context() as patched:
-        patched.setattr("broker.node.broker_role.Maintenance", None)
+        patched.setattr("broker.node.broker_role.LogMaintenance", None)
         with pytest.raises(TypeError):
             machine.run(_nothing)
     machine.run(_nothing)

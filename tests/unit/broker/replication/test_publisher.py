@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from broker.metadata.registrations import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
-from broker.replication.directories.maintenance import Maintenance
+from broker.replication.directories.maintenance import LogMaintenance
 from protocol.errors import ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord, TopicRecord
@@ -72,7 +72,7 @@ async def test_deleted_logs_make_room_at_once_and_are_removed_later(tmp_path: Pa
         assert all(name.endswith("-delete") for name in names(data))
         await node.create_topic("t")
         assert values_of(await fetch(client, "t", 0)) == []
-        maintenance = Maintenance(node.replicas, node.clock, node.executor)
+        maintenance = LogMaintenance(node.replicas, node.clock, node.executor)
         await asyncio.sleep(0.005)
         await maintenance.remove_files()
         assert names(data) == {"t-0"}
@@ -82,7 +82,7 @@ async def test_logs_are_found_again(tmp_path: Path) -> None:
     async with mini_node(tmp_path) as node, connected(node) as client:
         topic_id = await node.create_topic("t", 2)
         await produce(client, "t", batch(b"kept"))
-        maintenance = Maintenance(node.replicas, node.clock, node.executor)
+        maintenance = LogMaintenance(node.replicas, node.clock, node.executor)
         await maintenance.checkpoint_high_watermarks()
         offsets = (tmp_path / "data-0" / checkpoints.REPLICATION_OFFSET_CHECKPOINT).read_bytes()
         assert checkpoints.decode_offsets(offsets) == {TopicPartition("t", 0): 1, TopicPartition("t", 1): 0}
@@ -264,7 +264,9 @@ async def test_offsets_are_checkpointed_while_the_loop_goes_on(tmp_path: Path, m
         for replica in node.replicas:
             replica.log.skip_to(5, 0)
             replica.log.recovery_point = 5
-        first_slice = asyncio.ensure_future(Maintenance(node.replicas, node.clock, node.executor).checkpoint_offsets())
+        first_slice = asyncio.ensure_future(
+            LogMaintenance(node.replicas, node.clock, node.executor).checkpoint_offsets()
+        )
         await asyncio.sleep(0)
         assert list(node.replicas.directories.online[0].recovery_points.values()) == [5, 5, 0, 0, 0]
         await node.delete_topic("gone")
@@ -282,7 +284,7 @@ async def test_retention_and_expiry(tmp_path: Path) -> None:
             assert (await produce(client, "t", records)).error_code == ErrorCode.NONE
         log = node.replicas.replica("t", 0).log
         log.roll(node.clock.wall_ms())
-        maintenance = Maintenance(node.replicas, node.clock, node.executor)
+        maintenance = LogMaintenance(node.replicas, node.clock, node.executor)
         await maintenance.apply_retention()
         assert (log.log_start_offset, log.log_end_offset) == (2, 3), "what remains must not be less than wanted"
         await maintenance.checkpoint_offsets()
@@ -297,6 +299,6 @@ async def test_flushing_by_time(tmp_path: Path, flush_ms: str) -> None:
         await produce(client, "t", batch(b"x"))
         replica = node.replicas.replica("t", 0)
         await asyncio.sleep(0.01)
-        await Maintenance(node.replicas, node.clock, node.executor).flush_due()
+        await LogMaintenance(node.replicas, node.clock, node.executor).flush_due()
         await until(lambda: not replica.log.is_flushing)
         assert replica.log.recovery_point == (1 if flush_ms == "1" else 0)

@@ -12,7 +12,7 @@ from storage.compaction.compact import compact
 from storage.compaction.job import CompactionJob, CompactionResult, SourceSegment
 from storage.compaction.throttle import Throttle
 from storage.log import Log
-from storage.replacing import SegmentReplacement, load_cleaned
+from storage.segment_replacement import SegmentReplacement, load_cleaned
 from tests.unit.storage.logs import NOW
 
 

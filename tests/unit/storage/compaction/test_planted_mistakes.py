@@ -16,8 +16,8 @@ from storage.compaction.compact import _Pass
 from storage.compaction.job import CompactionResult, Replacement
 from storage.compaction.key_map import KeyMap
 from storage.compaction.output import CleanedSegment
-from storage.compaction.retention import Retention
-from storage.compaction.transactions import Transactions
+from storage.compaction.record_filter import RecordFilter
+from storage.compaction.transactions import TransactionTracker
 from storage.failures import CorruptLogError
 from storage.segment import CLEANED
 from tests.support.memory_files import MemoryFile, MemoryFiles
@@ -27,7 +27,7 @@ Patch = pytest.MonkeyPatch
 
 _map_batch, _run, _clean = _Pass._map_batch, _Pass.run, _Pass._clean
 _finish, _write_bytes = CleanedSegment.finish, MemoryFiles.write_bytes
-_what_stays, _put, _new_batch = Retention._what_stays, KeyMap._put, key_map._new_batch
+_what_stays, _put, _new_batch = RecordFilter._what_stays, KeyMap._put, key_map._new_batch
 
 
 def changed(patch: Patch, kind: type, change: Callable[[Any], None]) -> None:
@@ -42,10 +42,10 @@ def changed(patch: Patch, kind: type, change: Callable[[Any], None]) -> None:
 
 
 def changed_rules(patch: Patch, change: Callable[[Any], dict[str, int]]) -> None:
-    def apply(retention: Retention) -> None:
+    def apply(retention: RecordFilter) -> None:
         retention._rules = retention._rules._replace(**change(retention._rules))
 
-    changed(patch, Retention, apply)
+    changed(patch, RecordFilter, apply)
 
 
 def only_pure_loops(patch: Patch) -> None:
@@ -69,23 +69,23 @@ def the_largest_timestamp_is_of_a_record_that_went(patch: Patch) -> None:
 
 
 def markers_are_compared_by_key(patch: Patch) -> None:
-    def map_batch(self: _Pass, batch: RecordBatch, transactions: Transactions) -> tuple[bool, int]:
+    def map_batch(self: _Pass, batch: RecordBatch, transactions: TransactionTracker) -> tuple[bool, int]:
         if batch.is_control:
             return self._keys.put_records(batch, batch.payload(), 0)
         return _map_batch(self, batch, transactions)
 
-    def what_stays(self: Retention, batch: RecordBatch) -> Buffer | None:
+    def what_stays(self: RecordFilter, batch: RecordBatch) -> Buffer | None:
         stays = _what_stays(self, batch)
         if batch.is_control and not self._keys.filter_records(batch, batch.payload(), self._rules).kept:
             return None
         return stays
 
     patch.setattr(_Pass, "_map_batch", map_batch)
-    patch.setattr(Retention, "_what_stays", what_stays)
+    patch.setattr(RecordFilter, "_what_stays", what_stays)
 
 
 def aborted_records_hide_committed_ones(patch: Patch) -> None:
-    patch.setattr(_Pass, "_map_batch", lambda self, batch, _: _map_batch(self, batch, Transactions(())))
+    patch.setattr(_Pass, "_map_batch", lambda self, batch, _: _map_batch(self, batch, TransactionTracker(())))
 
 
 def tombstones_go_too_early(patch: Patch) -> None:
@@ -111,31 +111,33 @@ def the_next_pass_begins_too_late(patch: Patch) -> None:
 
 
 def the_last_batch_of_a_producer_goes(patch: Patch) -> None:
-    def forget(retention: Retention) -> None:
+    def forget(retention: RecordFilter) -> None:
         retention._job = msgspec.structs.replace(retention._job, live_producers={})
 
-    changed(patch, Retention, forget)
+    changed(patch, RecordFilter, forget)
 
 
 def the_last_marker_of_a_producer_goes(patch: Patch) -> None:
-    def forget(retention: Retention) -> None:
+    def forget(retention: RecordFilter) -> None:
         live = {key: value for key, value in retention._job.live_producers.items() if value[1] >= 0}
         retention._job = msgspec.structs.replace(retention._job, live_producers=live)
 
-    changed(patch, Retention, forget)
+    changed(patch, RecordFilter, forget)
 
 
 def the_last_offset_goes(patch: Patch) -> None:
-    def forget(retention: Retention) -> None:
+    def forget(retention: RecordFilter) -> None:
         retention._job = msgspec.structs.replace(retention._job, end_offset=-1)
 
-    changed(patch, Retention, forget)
+    changed(patch, RecordFilter, forget)
 
 
 def aborted_transactions_behind_the_map_are_unknown(patch: Patch) -> None:
     """KAFKA-13727."""
 
-    def clean(self: _Pass, group: Any, retention: Retention, walk: Transactions) -> Iterator[Replacement | None]:
+    def clean(
+        self: _Pass, group: Any, retention: RecordFilter, walk: TransactionTracker
+    ) -> Iterator[Replacement | None]:
         walk._coming[:] = [each for each in walk._coming if each.first_offset < self._mapped_end_offset]
         return _clean(self, group, retention, walk)
 
@@ -146,7 +148,7 @@ def a_transaction_ends_with_its_segment(patch: Patch) -> None:
     """KAFKA-8351."""
 
     def clean(
-        self: _Pass, group: Any, retention: Retention, transactions: Transactions
+        self: _Pass, group: Any, retention: RecordFilter, transactions: TransactionTracker
     ) -> Iterator[Replacement | None]:
         transactions._aborted.clear()
         transactions._met.clear()
@@ -163,7 +165,7 @@ def markers_behind_the_segments_are_unknown(patch: Patch) -> None:
 
 
 def markers_go_before_their_records(patch: Patch) -> None:
-    patch.setattr(Transactions, "is_needless", lambda self, batch: True)
+    patch.setattr(TransactionTracker, "is_needless", lambda self, batch: True)
 
 
 # where a crash tells

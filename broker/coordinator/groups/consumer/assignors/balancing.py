@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.modern.subscribers import subscribers_by_topic
-from broker.environment.grouping import grouped
+from broker.environment.time_slicing import grouped
 from protocol.ids import Uuid
 
 ROUNDS_MAX: Final = 16

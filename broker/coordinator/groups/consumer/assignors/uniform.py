@@ -12,7 +12,7 @@ from operator import itemgetter
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.assignors.balancing import balance
-from broker.environment.grouping import grouped
+from broker.environment.time_slicing import grouped
 from protocol.ids import Uuid
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from broker.api.handlers.envelope import handle
 from broker.cluster.envelope import read_response, wrap
-from broker.environment.grouping import done
+from broker.environment.time_slicing import done
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE
 from broker.metadata.publishers import LoaderManifest

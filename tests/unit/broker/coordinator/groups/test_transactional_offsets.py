@@ -8,12 +8,12 @@ from typing import Any, cast
 
 import pytest
 
-from broker.coordinator.runtime.answers import Answer
-from broker.coordinator.runtime.shard import Marker
+from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.transactions.transaction_verification import (
     ProducerTransaction,
     SupportedOperation,
-    Verified,
+    VerificationResult,
     Verifying,
 )
 from protocol.errors import ErrorCode
@@ -29,7 +29,7 @@ ADD = SupportedOperation.ADD
 
 class FixedVerifier:
     def __init__(self, error: ErrorCode | None = None, *, waits: bool = False) -> None:
-        self.verified = Verified({PARTITION: error} if error else {}, {PARTITION: VerificationGuard()})
+        self.verified = VerificationResult({PARTITION: error} if error else {}, {PARTITION: VerificationGuard()})
         self.waits = waits
         self.asked: list[tuple[ProducerTransaction, dict[TopicPartition, int], SupportedOperation]] = []
 
@@ -45,7 +45,7 @@ class FixedVerifier:
         self.asked.append((transaction, dict(sequences), operation))
         return self._later() if self.waits else self.verified
 
-    async def _later(self) -> Verified:
+    async def _later(self) -> VerificationResult:
         await asyncio.sleep(0)
         return self.verified
 
@@ -100,7 +100,7 @@ def code_of(response: TxnOffsetCommitResponse) -> ErrorCode:
 
 
 def end(bench: Bench, *, is_commit: bool = True, producer_id: int = PRODUCER) -> Answer[ErrorCode]:
-    return bench.coordinator.complete_transaction(0, Marker(producer_id, 2, 5, is_commit, 2))
+    return bench.coordinator.complete_transaction(0, TransactionMarker(producer_id, 2, 5, is_commit, 2))
 
 
 def stable(bench: Bench) -> list[tuple[int, ErrorCode]]:

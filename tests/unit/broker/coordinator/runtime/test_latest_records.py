@@ -124,7 +124,7 @@ def loaded_shard(bench: Bench, buffer_bytes: int) -> GroupShard:
     shard = new_shard(bench)
 
     async def load() -> None:
-        await loader.Loader(PARTITION, shard, bench.log, bench.time, buffer_bytes, 0).run()
+        await loader.ShardLoader(PARTITION, shard, bench.log, bench.time, buffer_bytes, 0).run()
 
     asyncio.run(load())
     return shard

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from broker.coordinator.runtime.publishers import Elections, GroupTopics, Resignations
+from broker.coordinator.runtime.publishers import ElectionPublisher, GroupTopicsPublisher, ResignationPublisher
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
@@ -23,9 +23,9 @@ class Told:
         self.heard: list[object] = []
         self.created_offset = -1
         self.image: MetadataImage = EMPTY_IMAGE
-        self._before = Resignations(OWN, TOPIC, self)
-        self._topics = GroupTopics(self, lambda: 50)
-        self._after = Elections(OWN, TOPIC, self)
+        self._before = ResignationPublisher(OWN, TOPIC, self)
+        self._topics = GroupTopicsPublisher(self, lambda: 50)
+        self._after = ElectionPublisher(OWN, TOPIC, self)
 
     def startup(self, partitions: int) -> None:
         self.heard.append(("startup", partitions))

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from broker.coordinator.runtime.runtime import CoordinatorRuntime
-from broker.coordinator.runtime.shard import Marker, Outcome, ShardTimers, Transactional
+from broker.coordinator.runtime.runtime_context import LOADS_MAX, RuntimeSettings
+from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers, TransactionContext, TransactionMarker
 from broker.coordinator.runtime.shard_context import LOAD_WAIT_MAX_S, ShardState
-from broker.coordinator.runtime.surroundings import LOADS_MAX, RuntimeSettings
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.serde import GROUP_RECORDS, CoordinatorRecord, encode_key, encode_value
 from protocol.errors import ApiError, DecodeError, ErrorCode, StorageError
@@ -80,12 +80,12 @@ class CountingShard:
 
     # ---- operations
 
-    def add(self, name: str, number: int = 1) -> Outcome[int]:
+    def add(self, name: str, number: int = 1) -> CoordinatorResult[int]:
         total = self.sums.get(name, 0) + number
-        return Outcome(total, [record_of(name, total)])
+        return CoordinatorResult(total, [record_of(name, total)])
 
-    def read(self, name: str) -> Outcome[int]:
-        return Outcome(self.sums.get(name, 0), saw=(name,))
+    def read(self, name: str) -> CoordinatorResult[int]:
+        return CoordinatorResult(self.sums.get(name, 0), saw=(name,))
 
 
 class Bench:
@@ -118,7 +118,7 @@ class Bench:
         for _ in range(200):
             await asyncio.sleep(0)
 
-    def do(self, label: str, operation: Callable[[CountingShard], Outcome[int]]) -> None:
+    def do(self, label: str, operation: Callable[[CountingShard], CoordinatorResult[int]]) -> None:
         def complete(error: ErrorCode, reply: int | None) -> None:
             assert label not in self.results
             self.results[label] = error, reply
@@ -167,7 +167,7 @@ async def test_operations_wait_while_other_work_has_the_log() -> None:
         bench.results["marker"] = error, None
 
     bench.add("w1")
-    bench.runtime.complete_transaction(0, Marker(9, 3, 0, is_commit=True), complete)
+    bench.runtime.complete_transaction(0, TransactionMarker(9, 3, 0, is_commit=True), complete)
     bench.add("w2")
     assert bench.results == {} and bench.log.records(PARTITION) == []
     bench.log.held_up = None
@@ -182,8 +182,8 @@ async def test_what_has_seen_everything_waits_for_everything() -> None:
     await bench.load()
     bench.log.is_held = True
     bench.add("w")
-    bench.do("all", lambda shard: Outcome(7))
-    bench.do("none", lambda shard: Outcome(8, saw=()))
+    bench.do("all", lambda shard: CoordinatorResult(7))
+    bench.do("none", lambda shard: CoordinatorResult(8, saw=()))
     assert bench.results == {"none": (ErrorCode.NONE, 8)}
     bench.log.advance(PARTITION)
     assert bench.results["all"] == (ErrorCode.NONE, 7)
@@ -210,7 +210,7 @@ async def test_refused_append_changes_nothing(error: ErrorCode) -> None:
     await bench.load()
     told: list[ErrorCode] = []
     bench.log.fail_with = error
-    bench.do("w", lambda shard: Outcome(1, [record_of("a")], on_done=lambda code, now_ms: told.append(code)))
+    bench.do("w", lambda shard: CoordinatorResult(1, [record_of("a")], on_done=lambda code, now_ms: told.append(code)))
     assert bench.results == {"w": (error, None)}
     assert told == [error]
     assert bench.shard.sums == {}
@@ -227,7 +227,7 @@ async def test_log_that_has_gone_refuses_an_append(monkeypatch: pytest.MonkeyPat
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
 
     monkeypatch.setattr(bench.log, "batch_size_max", is_gone)
-    bench.do("w", lambda shard: Outcome(1, [record_of("a")], is_atomic=False))
+    bench.do("w", lambda shard: CoordinatorResult(1, [record_of("a")], is_atomic=False))
     assert bench.results == {"w": (ErrorCode.KAFKA_STORAGE_ERROR, None)}
     assert bench.shard.sums == {}
 
@@ -248,15 +248,15 @@ async def test_operation_may_refuse_and_may_break() -> None:
     bench = Bench()
     await bench.load()
 
-    def refuse(shard: CountingShard) -> Outcome[int]:
+    def refuse(shard: CountingShard) -> CoordinatorResult[int]:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND)
 
-    def break_down(shard: CountingShard) -> Outcome[int]:
+    def break_down(shard: CountingShard) -> CoordinatorResult[int]:
         raise ZeroDivisionError
 
     bench.do("refused", refuse)
     bench.do("broken", break_down)
-    bench.do("unwritable", lambda shard: Outcome(1, [record_of("x" * 40_000)]))
+    bench.do("unwritable", lambda shard: CoordinatorResult(1, [record_of("x" * 40_000)]))
     assert bench.results == {
         "refused": (ErrorCode.GROUP_ID_NOT_FOUND, None),
         "broken": (ErrorCode.UNKNOWN_SERVER_ERROR, None),
@@ -272,7 +272,9 @@ async def test_on_done_hears_of_the_commit_and_of_the_loss() -> None:
     bench.log.is_held = True
     told: list[ErrorCode] = []
     for label in ("first", "second"):
-        bench.do(label, lambda shard: Outcome(1, [record_of("a")], on_done=lambda code, now_ms: told.append(code)))
+        bench.do(
+            label, lambda shard: CoordinatorResult(1, [record_of("a")], on_done=lambda code, now_ms: told.append(code))
+        )
     assert told == []
     bench.log.advance(PARTITION, 1)
     assert told == [ErrorCode.NONE]
@@ -653,7 +655,7 @@ async def test_append_that_breaks_makes_it_load_again(monkeypatch: pytest.Monkey
 async def test_timers_perform_operations() -> None:
     bench = Bench()
     await bench.load()
-    bench.shard.timers.schedule(("t",), 100, lambda now_ms: Outcome(None, [record_of("a")]))
+    bench.shard.timers.schedule(("t",), 100, lambda now_ms: CoordinatorResult(None, [record_of("a")]))
     bench.time.pass_ms(100)
     assert bench.shard.sums == {"a": 1}
 
@@ -661,7 +663,7 @@ async def test_timers_perform_operations() -> None:
 async def test_timer_that_comes_while_loading_waits_for_its_own_shard() -> None:
     bench = Bench()
     bench.runtime.elect(0, 0)
-    bench.shard.timers.schedule(("t",), 100, lambda now_ms: Outcome(None, [record_of("a")]))
+    bench.shard.timers.schedule(("t",), 100, lambda now_ms: CoordinatorResult(None, [record_of("a")]))
     bench.time.pass_ms(200)
     assert bench.shard.sums == {}
     await bench.run_tasks()
@@ -686,11 +688,11 @@ async def test_many_records_go_into_several_batches_unless_they_are_one() -> Non
     bench.log.size_max = 200
     await bench.load()
     records = [record_of(f"name-{number}") for number in range(20)]
-    bench.do("split", lambda shard: Outcome(1, records, is_atomic=False))
+    bench.do("split", lambda shard: CoordinatorResult(1, records, is_atomic=False))
     assert bench.results["split"] == (ErrorCode.NONE, 1)
     assert len(bench.log.partition(PARTITION).batches) > 5
     assert len(bench.shard.sums) == 20
-    bench.do("whole", lambda shard: Outcome(1, records))
+    bench.do("whole", lambda shard: CoordinatorResult(1, records))
     assert bench.results["whole"] == (ErrorCode.MESSAGE_TOO_LARGE, None)
     assert len(bench.log.records(PARTITION)) == 20
 
@@ -718,15 +720,15 @@ async def test_batches_are_written_as_kafka_writes_them() -> None:
 # ---- transactions
 
 
-def of_producer(producer_id: int = 9, producer_epoch: int = 3) -> Transactional:
-    return Transactional(producer_id, producer_epoch)
+def of_producer(producer_id: int = 9, producer_epoch: int = 3) -> TransactionContext:
+    return TransactionContext(producer_id, producer_epoch)
 
 
-def add_in_transaction(bench: Bench, label: str, *names: str, transaction: Transactional | None = None) -> None:
+def add_in_transaction(bench: Bench, label: str, *names: str, transaction: TransactionContext | None = None) -> None:
     bench.runtime.perform(
         0,
         label,
-        lambda shard, now_ms: Outcome(0, [record_of(name) for name in names], is_atomic=False),
+        lambda shard, now_ms: CoordinatorResult(0, [record_of(name) for name in names], is_atomic=False),
         lambda error, reply: bench.results.update({label: (error, reply)}),
         transaction or of_producer(),
     )
@@ -735,7 +737,7 @@ def add_in_transaction(bench: Bench, label: str, *names: str, transaction: Trans
 def end_transaction(bench: Bench, label: str, *, is_commit: bool = True, transaction_version: int = 0) -> None:
     bench.runtime.complete_transaction(
         0,
-        Marker(9, 3, 7, is_commit, transaction_version),
+        TransactionMarker(9, 3, 7, is_commit, transaction_version),
         lambda error, _: bench.results.update({label: (error, None)}),
     )
 

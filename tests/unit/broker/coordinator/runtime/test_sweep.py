@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from broker.coordinator.runtime.shard import Outcome, TimedOperation, TimerKey
+from broker.coordinator.runtime.shard import CoordinatorResult, TimedOperation, TimerKey
 from broker.coordinator.runtime.sweep import LOOKS_PER_SLICE, REMOVALS_PER_SLICE, Sweep
 from protocol.coordinator.group import GroupMetadataKey
 from protocol.coordinator.serde import CoordinatorRecord
@@ -50,7 +50,7 @@ class Swept:
         """Returns how many entries were looked at, and what was removed."""
         before = self.looks
         operation, self.timers.next = self.timers.next or self.sweep.go_on, None
-        outcome: Outcome[None] = operation(0)
+        outcome: CoordinatorResult[None] = operation(0)
         assert outcome.on_done is not None and self.timers.next is None, "the next slice waits for this one"
         removed = [int(record.key.group) for record in outcome.records if isinstance(record.key, GroupMetadataKey)]
         outcome.on_done(error, 0)

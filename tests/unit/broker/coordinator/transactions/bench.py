@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TypeVar
 
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.coordinator.transactions.settings import TransactionSettings

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from broker.environment.environment import SystemClock, ThreadExecutor
-from broker.environment.grouping import SLICE_S
+from broker.environment.time_slicing import SLICE_S
 from broker.network.server.connection import Connection
 from broker.network.server.listeners import Server, ServerLimits
 from broker.network.server.outcome import CloseConnection, Frame, Outcome, Parked, Parts

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.environment.compactors import CompactionFailed, CompactorDied, NoCompactor
+from broker.environment.compactors import CompactionError, CompactorDiedError, CompactorUnavailableError
 from broker.replication.compaction import log_cleaner
 from protocol.errors import ErrorCode, StorageError
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
@@ -105,7 +105,7 @@ async def test_a_busy_log_may_have_grown_since_the_look(node: MiniNode, client: 
     replica, now_ms = replica_of(node, "t"), node.clock.wall_ms()
     node.replicas.request_flush(replica)
     await until(lambda: replica.log.recovery_point == 40)
-    found = log_cleaner._Found(replica.log, now_ms)
+    found = log_cleaner._Inspection(replica.log, now_ms)
     end_offset = found.cleanable.end_offset
     await fill(client, "t")
     assert found.is_still_there(replica.log) and not found.holds(replica.log, now_ms)
@@ -330,7 +330,7 @@ async def test_a_log_that_cannot_be_compacted(
     await node.create_topic("u", configs=COMPACTED)
     await fill(client, "t", 60)
     await fill(client, "u")
-    cleans.compactors.failures["t"] = CompactorDied("it was killed by SIGKILL")
+    cleans.compactors.failures["t"] = CompactorDiedError("it was killed by SIGKILL")
     cleans.cleaner.start()
     await cleans.is_done("u")
     await until(lambda: cleans.cleaner.uncleanable)
@@ -349,7 +349,7 @@ async def test_a_log_that_cannot_be_compacted(
     told = [each for each in caplog.records if "cannot be compacted" in each.message and each.levelno >= logging.INFO]
     assert len(told) == 1 and "SIGKILL" in told[0].message, "once is enough"
 
-    cleans.compactors.failures["t"] = CompactionFailed("something else")
+    cleans.compactors.failures["t"] = CompactionError("something else")
     cleans.clock.ahead_s += log_cleaner.LONGEST_PAUSE_S
     await until(lambda: "something else" in caplog.text)
     assert cleans.cleaner.dead_compactors == 0
@@ -379,7 +379,7 @@ async def test_a_corrupt_batch(
 async def test_nobody_to_compact(cleans: Cleaning, client: WireClient, caplog: pytest.LogCaptureFixture) -> None:
     """That is no fault of any log."""
     await fill(client, "t")
-    cleans.compactors.failures["t"] = NoCompactor("no processes are left")
+    cleans.compactors.failures["t"] = CompactorUnavailableError("no processes are left")
     cleans.cleaner.start()
     await until(lambda: cleans.cleaner.dead_compactors == 1)
     assert "no log can be compacted: no processes are left" in caplog.text

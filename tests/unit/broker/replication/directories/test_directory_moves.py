@@ -285,10 +285,10 @@ class Held:
 
         def copy_some(
             current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int
-        ) -> tuple[directory_moves._Turn, int]:
+        ) -> tuple[directory_moves._CopyStatus, int]:
             self.copies += 1
             if self.is_held:
-                return directory_moves._Turn.MORE, 0
+                return directory_moves._CopyStatus.MORE, 0
             return real(current, future, leader_epoch, now_ms, copies)
 
         monkeypatch.setattr(directory_moves, "_copy_some", copy_some)

@@ -13,8 +13,8 @@ from broker.replication.directories.slow_directories import (
     SLOW_WRITE_S,
     STRETCH_S,
     DirectoryThread,
-    Outcome,
     SlowDirectories,
+    WorkResult,
 )
 
 T = TypeVar("T")
@@ -112,7 +112,7 @@ async def test_what_takes_long_is_told_before_the_rest_is_done(
 
 
 async def test_an_error_is_that_of_its_own_work(thread: DirectoryThread) -> None:
-    outcomes: list[Outcome | None] = []
+    outcomes: list[WorkResult | None] = []
 
     def fail() -> Any:
         raise ValueError("no")
@@ -128,7 +128,7 @@ async def test_an_error_is_that_of_its_own_work(thread: DirectoryThread) -> None
 
 
 async def test_who_is_not_served_any_more_is_told(thread: DirectoryThread, hops: Hops) -> None:
-    outcomes: list[Outcome | None] = []
+    outcomes: list[WorkResult | None] = []
     hops.close()
     thread.run(lambda: 1, outcomes.append)
     await thread.finish()

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.replication.follower.loop import SourceFetcher
+from broker.replication.follower.replica_fetcher import ReplicaFetcher
 from broker.replication.leader.read_replicas import RACK_AWARE_SELECTOR
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
@@ -454,15 +454,15 @@ async def test_more_fetchers_for_a_leader(cluster: MiniCluster) -> None:
 
 async def test_a_round_that_fails_is_not_the_last(cluster: MiniCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     await cluster.create_topic("t")
-    take: Callable[..., object] = SourceFetcher._take
+    take: Callable[..., object] = ReplicaFetcher._take
     failures = iter(range(2))
 
-    async def fail(self: SourceFetcher, response: object, *, is_full: bool) -> None:
+    async def fail(self: ReplicaFetcher, response: object, *, is_full: bool) -> None:
         if next(failures, None) is not None:
             raise RuntimeError("a test")
         await take(self, response, is_full=is_full)  # type: ignore[misc]
 
-    monkeypatch.setattr(SourceFetcher, "_take", fail)
+    monkeypatch.setattr(ReplicaFetcher, "_take", fail)
     async with connected(cluster.nodes[1]) as client:
         await write(client, "t", b"x")
     assert equal(cluster, "t")
@@ -570,19 +570,19 @@ async def test_a_leader_that_refuses_everything_is_not_asked_again_at_once(
 ) -> None:
     asked: list[Message] = []
     pauses: list[float] = []
-    pause = SourceFetcher._pause
+    pause = ReplicaFetcher._pause
 
     async def send(self: object, request: Message) -> Message:
         asked.append(request)
         return FetchResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)
 
-    async def paused(self: SourceFetcher, pause_s: float | None) -> None:
+    async def paused(self: ReplicaFetcher, pause_s: float | None) -> None:
         if pause_s:
             pauses.append(pause_s)
         await pause(self, pause_s)
 
     monkeypatch.setattr(mini_cluster_module._Link, "send", send)
-    monkeypatch.setattr(SourceFetcher, "_pause", paused)
+    monkeypatch.setattr(ReplicaFetcher, "_pause", paused)
     await cluster.create_topic("t")
     await until(lambda: len(asked) >= 10, "both followers ask again")
     assert len(pauses) >= len(asked) - 2

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from broker.replication.leader import reading as fetching
+from broker.replication.leader import fetch_reader as fetching
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse

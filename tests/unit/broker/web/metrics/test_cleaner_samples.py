@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from broker.environment.compactors import CompactorDied
+from broker.environment.compactors import CompactorDiedError
 from broker.web.metrics.cleaner_samples import cleaner_samples
 from broker.web.metrics.page import Samples
 from tests.support.metrics_page import samples_of
@@ -29,7 +29,7 @@ async def test_a_pass_and_a_log_that_cannot_be_compacted(tmp_path: Path) -> None
         for topic in ("good", "bad"):
             await cleans.node.create_topic(topic, configs=COMPACTED)
             await fill(client, topic)
-        cleans.compactors.failures["bad"] = CompactorDied("it was killed")
+        cleans.compactors.failures["bad"] = CompactorDiedError("it was killed")
         cleans.cleaner.start()
         await cleans.is_done("good")
         await until(lambda: cleans.cleaner.uncleanable)

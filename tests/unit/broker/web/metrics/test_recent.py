@@ -2,7 +2,7 @@ import math
 
 import pytest
 
-from broker.environment.counters import BOUNDS_S, Durations
+from broker.environment.counters import BOUNDS_S, DurationHistogram
 from broker.web.metrics.recent import QUANTILE_WINDOW_S, RATE_WINDOW_S, RecentDurations, RecentRate, quantile_of
 
 
@@ -24,7 +24,7 @@ def test_after_a_long_silence_the_rate_is_of_that_time() -> None:
 
 @pytest.mark.parametrize("quantile", [0.5, 0.75, 0.95, 0.99, 0.999])
 def test_quantiles_are_right_within_a_fifth(quantile: float) -> None:
-    durations = Durations()
+    durations = DurationHistogram()
     values = sorted(0.0001 * 1.01**step for step in range(1000))
     for value in values:
         durations.add(value)
@@ -33,14 +33,14 @@ def test_quantiles_are_right_within_a_fifth(quantile: float) -> None:
 
 
 def test_quantiles_of_nothing_and_beyond_the_last_bound() -> None:
-    durations = Durations()
+    durations = DurationHistogram()
     assert math.isnan(quantile_of(durations.counts, 0.5))
     durations.add(10 * BOUNDS_S[-1])
     assert quantile_of(durations.counts, 0.99) == BOUNDS_S[-1]
 
 
 def test_quantiles_forget_what_was_before_the_window() -> None:
-    durations, recent = Durations(), RecentDurations()
+    durations, recent = DurationHistogram(), RecentDurations()
     for _ in range(1000):
         durations.add(1.0)
     assert recent.update(0.0, durations, [0.5]) == [pytest.approx(1.0, rel=0.2)], "the first look sees all"

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from broker.environment import loop_watch
+from broker.environment import loop_monitor
 from broker.environment.environment import ThreadExecutor
-from broker.environment.loop_watch import LoopWatch
+from broker.environment.loop_monitor import LoopMonitor
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.elections import ElectionCounts
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
@@ -37,9 +37,9 @@ def test_the_table_names_types_as_prometheus_does() -> None:
 
 
 async def test_the_watch_sees_how_late_and_how_busy_the_loop_is(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(loop_watch, "INTERVAL_S", 0.001)
+    monkeypatch.setattr(loop_monitor, "INTERVAL_S", 0.001)
     clock, cpu_s = ManualClock(), 0.0
-    watch = LoopWatch(clock, lambda: cpu_s)
+    watch = LoopMonitor(clock, lambda: cpu_s)
     watch.start()
     async with asyncio.timeout(30):
         while not watch.lag.count:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
@@ -87,7 +87,7 @@ class ClassicConsumer:
                 JoinGroupRequest.JoinGroupRequestProtocol(name="range", metadata=encode_versioned(subscription, 1))
             ],
         )
-        self._joining = self.bench.coordinator.classic.join(Client("classic", HOST, 9), request)
+        self._joining = self.bench.coordinator.classic.join(ClientInfo("classic", HOST, 9), request)
         self._end_join()
 
     def _end_join(self) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from broker.coordinator.groups.client import Client
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.runtime.results import Answer
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition, Uuid
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
@@ -24,7 +24,7 @@ def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **f
     """Sends a heartbeat that says only what is given."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
     hidden = bench.hidden_topics
-    return bench.coordinator.consumer.heartbeat(Client("client", HOST, version), request, hidden.intersection)
+    return bench.coordinator.consumer.heartbeat(ClientInfo("client", HOST, version), request, hidden.intersection)
 
 
 def described(bench: Bench, group_id: str = GROUP) -> Any:

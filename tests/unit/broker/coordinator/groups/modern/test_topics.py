@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from broker.coordinator.groups.modern.topics import Topics
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.metadata.image import ClusterImage, MetadataImage, TopicImage, TopicsImage
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import BrokerRegistration
@@ -42,7 +42,7 @@ def image_of(*partitions: PartitionRegistration) -> MetadataImage:
 
 def test_the_hash_is_that_of_apache_kafka() -> None:
     image = image_of(partition(0, 2), partition(1))
-    topics = Topics(lambda: image)
+    topics = TopicMetadataCache(lambda: image)
     (topic,) = image.topics.by_name.values()
     assert topics.metadata(topic).hash == TOPIC_HASH
     assert topics.hash_of(["no.such.topic", topic.name]) == GROUP_HASH
@@ -57,7 +57,7 @@ def test_the_hash_follows_the_topic() -> None:
         image_of(partition(0), partition(0)),
         image_of(partition(0)),
     ]
-    topics = Topics(lambda: images[0])
+    topics = TopicMetadataCache(lambda: images[0])
     hashes = []
     while images:
         hashes.append(topics.hash_of(["topic-é"]))

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.settings import Timings
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.share_state.values import Delete, SharePartitionKey, Write
@@ -30,7 +30,7 @@ class Worker:
     def send(self, *topics: str, **fields: Any) -> ShareGroupHeartbeatResponse:
         fields = {"group_id": GROUP, "member_id": self.member_id, "member_epoch": self.epoch, **fields}
         request = ShareGroupHeartbeatRequest(subscribed_topic_names=list(topics) or None, **fields)
-        response = now(self.bench.coordinator.share.heartbeat(Client(self.member_id, HOST, 1), request))
+        response = now(self.bench.coordinator.share.heartbeat(ClientInfo(self.member_id, HOST, 1), request))
         if not response.error_code:
             self.epoch = max(0, response.member_epoch)
         if response.assignment is not None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from broker.coordinator.groups.client import Client
+from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.settings import StreamsSettings
-from broker.coordinator.groups.streams.heartbeats import Heard
+from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
-from broker.coordinator.runtime.answers import Answer
+from broker.coordinator.runtime.results import Answer
 from protocol.errors import ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest as Request
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatResponse as Response
@@ -53,10 +53,10 @@ STATEFUL = topology(subtopology("0", "t", logs=["t0"]))
 """Three stateful tasks. Their topics exist."""
 
 
-def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> Answer[Heard]:
+def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> Answer[HeartbeatResult]:
     """Sends a heartbeat that says only what is given."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
-    return bench.coordinator.streams.heartbeat(Client("client", HOST, version), request)
+    return bench.coordinator.streams.heartbeat(ClientInfo("client", HOST, version), request)
 
 
 def described(bench: Bench, group_id: str = GROUP) -> Any:
@@ -86,13 +86,13 @@ class Member:
         self.reported: Tasks | None = None
         """The tasks in the last request that has had a good answer. Like Java's client, it repeats them only after a
         failure."""
-        self.heard = Heard(Response())
+        self.heard = HeartbeatResult(Response())
         self.endpoints_epoch = -1
         self.endpoints: dict[int, list[int]] = {}
         """The active partitions by port."""
         self._sent: Tasks | None = None
 
-    def ask(self, *, epoch: int | None = None, **fields: Any) -> Answer[Heard]:
+    def ask(self, *, epoch: int | None = None, **fields: Any) -> Answer[HeartbeatResult]:
         said: dict[str, Any] = {"endpoint_information_epoch": self.endpoints_epoch, **self.always}
         if self.epoch == 0 and epoch is None:
             said |= self.joining
@@ -102,7 +102,7 @@ class Member:
         self.reported, self._sent = None, self.held
         return heartbeat(self.bench, self.member_id, self.epoch if epoch is None else epoch, **said | fields)
 
-    def take(self, heard: Heard, *, is_slow: bool = False) -> ErrorCode:
+    def take(self, heard: HeartbeatResult, *, is_slow: bool = False) -> ErrorCode:
         """Follows an answer. A member that `is_slow` keeps its old tasks for now."""
         self.heard, response = heard, heard.response
         error = ErrorCode(response.error_code)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from broker.coordinator.groups.streams.layout import TASKS_MAX, Layout, layout_of
+from broker.coordinator.groups.streams.layout import TASKS_MAX, TopologyLayout, layout_of
 from broker.coordinator.groups.streams.statuses import StatusCode
 from broker.coordinator.groups.streams.topology import SUBTOPOLOGIES_MAX, Topology, check_names, check_topology
 from protocol.errors import ApiError, ErrorCode
@@ -14,7 +14,7 @@ from tests.unit.broker.coordinator.groups.streams.member import subtopology, top
 EXISTING = {"two": 2, "five": 5, "wide": TASKS_MAX}
 
 
-def laid_out(subtopologies: list[Request.Subtopology], **existing: int) -> Layout:
+def laid_out(subtopologies: list[Request.Subtopology], **existing: int) -> TopologyLayout:
     sent = topology(*subtopologies)
     check_topology(sent)
     return layout_of(Topology.of_request(sent), EXISTING | existing)

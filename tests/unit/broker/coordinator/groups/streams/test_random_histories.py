@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 
 from broker.coordinator.groups.settings import StreamsSettings, Timings
 from broker.coordinator.groups.streams import heartbeats, reconciliation
-from broker.coordinator.groups.streams.reconciliation import Others
+from broker.coordinator.groups.streams.reconciliation import OtherOwners
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, Bench, is_parked, now
@@ -173,7 +173,7 @@ def test_many_long_histories(first: int) -> None:
 # ---- planted mistakes
 
 
-def _blind(name: str) -> Callable[..., Others]:
+def _blind(name: str) -> Callable[..., OtherOwners]:
     others = StreamsGroup.others
     return lambda *arguments: others(*arguments)._replace(**{name: lambda task: False})
 
@@ -184,7 +184,7 @@ def _unrecorded_epoch(group: StreamsGroup, member_id: str, process_id: str, othe
 
 
 def _tasks_once(
-    self: Any, at: Any, request: Any, step: Any, reported: Any, respond: Any = heartbeats.Heartbeats._response
+    self: Any, at: Any, request: Any, step: Any, reported: Any, respond: Any = heartbeats.StreamsHeartbeats._response
 ) -> Any:
     return respond(self, at, request, step, None)
 
@@ -198,7 +198,7 @@ def _tasks_once(
         (reconciliation, "_still_has", lambda reported, given_up: False, "twice"),
         (StreamsGroup, "_has_had", lambda *_: True, "a stale commit passes"),
         (StreamsGroup, "others", _unrecorded_epoch, "the log differs"),
-        (heartbeats.Heartbeats, "_response", _tasks_once, "does not settle"),
+        (heartbeats.StreamsHeartbeats, "_response", _tasks_once, "does not settle"),
     ],
 )
 def test_a_planted_mistake_is_caught(

@@ -1,0 +1,79 @@
+"""Creates the topics of KAFKA_CREATE_TOPICS: once, when the node is up. Those that are there already stay as they are.
+
+A topic may want more replicas than there are brokers yet; it is asked for again until they have come.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from typing import Final
+
+from broker.cluster.channel import ControllerChannel
+from config.first_topics import FirstTopic
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+
+log = logging.getLogger(__name__)
+
+AGAIN_S: Final = 1.0
+TIMEOUT_MS: Final = 30_000
+
+
+class InitialTopics:
+    def __init__(self, controller: ControllerChannel, topics: Sequence[FirstTopic]) -> None:
+        self._controller = controller
+        self._left = list(topics)
+        self._task: asyncio.Task[None] | None = None
+
+    async def create(self) -> None:
+        """Returns after the first attempt; what has to wait for other brokers is created later."""
+        await self._attempt()
+        if self._left:
+            log.warning(
+                "not created yet, because there are too few brokers: topics %s",
+                ", ".join(topic.name for topic in self._left),
+            )
+            self._task = asyncio.create_task(self._go_on())
+
+    def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    async def _go_on(self) -> None:
+        while self._left:
+            await asyncio.sleep(AGAIN_S)
+            await self._attempt()
+
+    async def _attempt(self) -> None:
+        if not self._left:
+            return
+        request = CreateTopicsRequest(topics=[_to_create(topic) for topic in self._left], timeout_ms=TIMEOUT_MS)
+        try:
+            response = await self._controller.send(request)
+        except ApiError as error:
+            log.warning("the controller has created no topics: %s", error)
+            return
+        assert isinstance(response, CreateTopicsResponse)
+        wait: set[str] = set()
+        for topic in response.topics:
+            match topic.error_code:
+                case ErrorCode.NONE | ErrorCode.TOPIC_ALREADY_EXISTS:
+                    pass
+                case ErrorCode.INVALID_REPLICATION_FACTOR:
+                    wait.add(topic.name)
+                case code:
+                    log.warning(
+                        "topic %s is not created: %s (%s)", topic.name, topic.error_message, ErrorCode(code).name
+                    )
+        self._left = [topic for topic in self._left if topic.name in wait]
+
+
+def _to_create(topic: FirstTopic) -> CreateTopicsRequest.CreatableTopic:
+    configs = []
+    if topic.cleanup_policy is not None:
+        configs.append(CreateTopicsRequest.CreatableTopicConfig(name="cleanup.policy", value=topic.cleanup_policy))
+    return CreateTopicsRequest.CreatableTopic(
+        name=topic.name, num_partitions=topic.partitions, replication_factor=topic.replicas, configs=configs
+    )

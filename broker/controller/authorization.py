@@ -1,0 +1,181 @@
+"""What of a request the controller may fulfil for whoever sent it: some topics and configurations, and others not.
+
+Each function returns the request without what is refused, and what puts the refusals into its answer. What is wrong
+with a request itself is left to the controller, which says so whoever asks. Counterpart: ControllerApis.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from broker.metadata.image import MetadataImage
+from broker.metadata.image import ResourceType as ConfigType
+from broker.security.authorizer import Authorizer
+from broker.security.needs import REFUSALS, owner_of_config
+from broker.security.origin import Origin
+from protocol.acls import CLUSTER_NAME, Operation, ResourceType
+from protocol.errors import ErrorCode
+from protocol.ids import ZERO_UUID
+from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
+from protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse
+from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from protocol.messages.incremental_alter_configs import (
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+)
+from protocol.schema import Message
+from protocol.topic_names import CLUSTER_METADATA_TOPIC
+
+_REFUSED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+
+class Requester(NamedTuple):
+    """Who asks, and whom to ask about them."""
+
+    authorizer: Authorizer
+    origin: Origin
+
+    def allows(self, operation: Operation, resource: ResourceType, name: str, *, log: bool = True) -> bool:
+        return self.authorizer.allows(self.origin, operation, resource, name, log=log)
+
+    def refused_topics(self, operation: Operation, names: Iterable[str], *, log: bool = True) -> frozenset[str]:
+        return self.authorizer.refused(self.origin, operation, ResourceType.TOPIC, names, log=log)
+
+
+Finish: TypeAlias = Callable[[Any], Message]
+Permitted: TypeAlias = tuple[Message, Finish]
+
+
+def permitted(request: Message, asker: Requester, image: MetadataImage) -> Permitted | None:
+    """Returns None if the request is not about single topics or configurations, or if all of it is allowed."""
+    permit = _PERMITS.get(type(request))
+    return None if permit is None else permit(request, asker, image)
+
+
+def _create_topics(request: CreateTopicsRequest, asker: Requester, _: MetadataImage) -> Permitted | None:
+    named = Counter(topic.name for topic in request.topics)
+    names = [name for name, count in named.items() if count == 1 and name != CLUSTER_METADATA_TOPIC]
+    refused: frozenset[str] = frozenset()
+    if not asker.allows(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+        refused = asker.refused_topics(Operation.CREATE, names)
+    hidden = asker.refused_topics(Operation.DESCRIBE_CONFIGS, names, log=False)
+    if not refused and not hidden:
+        return None
+
+    def finish(response: CreateTopicsResponse) -> Message:
+        for topic in response.topics:
+            if topic.name in hidden and not topic.error_code:
+                topic.topic_config_error_code = _REFUSED
+                topic.num_partitions = topic.replication_factor = -1
+                topic.configs = []
+        response.topics += [
+            CreateTopicsResponse.CreatableTopicResult(
+                name=name, error_code=_REFUSED, error_message="Authorization failed."
+            )
+            for name in refused
+        ]
+        return response
+
+    return replace(request, topics=[topic for topic in request.topics if topic.name not in refused]), finish
+
+
+def _delete_topics(request: DeleteTopicsRequest, asker: Requester, image: MetadataImage) -> Permitted | None:
+    """Nobody learns the name of a topic that they may not describe, nor whether there is one of a name."""
+    if asker.allows(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+        return None
+    by_id = {topic.topic_id: image.topics.by_id.get(topic.topic_id) for topic in request.topics if topic.name is None}
+    names_by_id = {topic_id: topic.name for topic_id, topic in by_id.items() if topic is not None}
+    names = {*request.topic_names, *(topic.name for topic in request.topics if topic.name is not None)}
+    names |= set(names_by_id.values())
+    hidden = asker.refused_topics(Operation.DESCRIBE, names)
+    refused = asker.refused_topics(Operation.DELETE, names)
+    counts = Counter([*request.topic_names, *((topic.name, topic.topic_id) for topic in request.topics)])
+    results: list[DeleteTopicsResponse.DeletableTopicResult] = []
+
+    def is_refused(name: str | None, topic_id: Any, count: int) -> bool:
+        if count > 1 or (name is not None and topic_id != ZERO_UUID):
+            return False
+        found = names_by_id.get(topic_id) if name is None else name
+        if found is None or found not in hidden | refused:
+            return False
+        if name is not None and found not in hidden and found not in image.topics.by_name:
+            return False  # That there is none of this name may be told.
+        told = found if name is not None or found not in hidden else None
+        results.append(DeleteTopicsResponse.DeletableTopicResult(name=told, topic_id=topic_id, error_code=_REFUSED))
+        return True
+
+    left = replace(
+        request,
+        topic_names=[name for name in request.topic_names if not is_refused(name, ZERO_UUID, counts[name])],
+        topics=[
+            topic
+            for topic in request.topics
+            if not is_refused(topic.name, topic.topic_id, counts[topic.name, topic.topic_id])
+        ],
+    )
+
+    def finish(response: DeleteTopicsResponse) -> Message:
+        for result in results:
+            result.error_message = _REFUSED.message
+        response.responses += results
+        return response
+
+    return (left, finish) if results else None
+
+
+def _create_partitions(request: CreatePartitionsRequest, asker: Requester, _: MetadataImage) -> Permitted | None:
+    named = Counter(topic.name for topic in request.topics)
+    refused = asker.refused_topics(Operation.ALTER, [name for name, count in named.items() if count == 1])
+    if not refused:
+        return None
+
+    def finish(response: CreatePartitionsResponse) -> Message:
+        response.results += [
+            CreatePartitionsResponse.CreatePartitionsTopicResult(name=name, error_code=_REFUSED) for name in refused
+        ]
+        return response
+
+    return replace(request, topics=[topic for topic in request.topics if topic.name not in refused]), finish
+
+
+def _alter_configs(
+    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, asker: Requester, _: MetadataImage
+) -> Permitted | None:
+    counts = Counter((each.resource_type, each.resource_name) for each in request.resources)
+    refused: dict[tuple[int, str], ErrorCode] = {}
+    for (config_type, name), count in counts.items():
+        if count > 1 or config_type not in ConfigType.ALL:
+            continue
+        resource, owner = owner_of_config(config_type, name)
+        if not asker.allows(Operation.ALTER_CONFIGS, resource, owner):
+            refused[config_type, name] = REFUSALS[resource]
+    if not refused:
+        return None
+    results = (
+        AlterConfigsResponse if isinstance(request, AlterConfigsRequest) else IncrementalAlterConfigsResponse
+    ).AlterConfigsResourceResponse
+
+    def finish(response: Any) -> Message:
+        response.responses += [
+            results(resource_type=config_type, resource_name=name, error_code=code, error_message=code.message)
+            for (config_type, name), code in refused.items()
+        ]
+        message: Message = response
+        return message
+
+    left: Any = [each for each in request.resources if (each.resource_type, each.resource_name) not in refused]
+    return replace(request, resources=left), finish
+
+
+_PERMITS: Final[Mapping[type[Message], Callable[[Any, Requester, MetadataImage], Permitted | None]]] = {
+    CreateTopicsRequest: _create_topics,
+    DeleteTopicsRequest: _delete_topics,
+    CreatePartitionsRequest: _create_partitions,
+    AlterConfigsRequest: _alter_configs,
+    IncrementalAlterConfigsRequest: _alter_configs,
+}

@@ -1,0 +1,169 @@
+"""Notices at once that a broker's process has died, instead of at the end of the broker's session.
+
+A broker keeps a connection to the active controller, over which it sends its heartbeats. When the last one breaks, the
+controller tries to connect to the broker's own listener. It does so for every broker, too, when it has just become
+active and has heard of none. A refused connection means that the process is gone, and the broker is fenced now. A
+broker that hangs or is cut off does not refuse, and keeps its whole session. One that sends a heartbeat meanwhile is
+alive. The kernel closes the sockets of a dead process one after the other, so the controller tries a few times.
+
+A refusal means this only if the listener once accepted a connection from here. A firewall refuses as well, an address
+such as `localhost` may mean another machine here, and a broker that has just registered does not listen yet. So every
+controller, active or not, connects to each broker once as soon as the metadata says that it serves. A broker that was
+never reached keeps its whole session. But if its connection is gone, a new process with the same log directories may
+take its place at once.
+
+Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Final, Protocol
+
+from broker.controller.heartbeats import BrokerIncarnation
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import MetadataImage
+from broker.metadata.publishers import LoaderManifest
+from broker.metadata.registrations import Endpoint
+
+log = logging.getLogger(__name__)
+
+TRIES_S: Final = (0.0, 0.02, 0.1, 0.3, 1.0, 3.0)
+"""The pauses before each try to find out whether a broker has died."""
+FIRST_TRIES_S: Final = (0.0, 0.1, 0.5, 2.0, 10.0, 30.0)
+"""The pauses before each try to reach a broker for the first time."""
+CONNECT_TIMEOUT_S: Final = 1.0
+
+Accepts = Callable[[str, int, float], Awaitable[bool | None]]
+"""Given (host, port, timeout in seconds), tells whether a process listens there, or None if that cannot be told."""
+
+
+class MonitoredConnection(Protocol):
+    on_lost: Callable[[], None] | None
+
+
+class MonitoredSessions(Protocol):
+    def unfenced_brokers(self) -> list[BrokerIncarnation]:
+        """The unfenced brokers of other processes; none while the controller is not active."""
+        ...
+
+    def endpoint_of(self, incarnation: BrokerIncarnation, listener_name: str) -> Endpoint | None:
+        """The broker's endpoint on that listener, or on another if it has none of that name. None unless the broker is
+        unfenced in this incarnation."""
+        ...
+
+    def last_heard_s(self, incarnation: BrokerIncarnation) -> float | None: ...
+
+    def on_connection_lost(self, incarnation: BrokerIncarnation) -> None: ...
+
+    def fence_dead(self, incarnation: BrokerIncarnation) -> None: ...
+
+
+class MonitoringController(Protocol):
+    @property
+    def sessions(self) -> MonitoredSessions: ...
+
+    def add_leadership_listener(self, listener: Callable[[], None]) -> None: ...
+
+
+class BrokerMonitor:
+    """Implements Publisher as well, to learn which brokers serve."""
+
+    def __init__(self, node_id: int, controller: MonitoringController, listener_name: str, accepts: Accepts) -> None:
+        """`listener_name` is the listener on which brokers reach each other."""
+        self._node_id = node_id
+        self._sessions = controller.sessions
+        self._listener_name = listener_name
+        self._accepts = accepts
+        self._connections: dict[BrokerIncarnation, dict[MonitoredConnection, None]] = {}
+        self._checks: dict[BrokerIncarnation, asyncio.Task[None]] = {}
+        self._serving: dict[int, BrokerIncarnation] = {}
+        """The brokers that serve according to the metadata, without the one in this process."""
+        self._reached: set[BrokerIncarnation] = set()
+        self._first_tries: dict[BrokerIncarnation, asyncio.Task[None]] = {}
+        controller.add_leadership_listener(self._on_leadership)
+
+    def heard(self, incarnation: BrokerIncarnation, connection: MonitoredConnection) -> None:
+        """Learns that a heartbeat of the broker came over the connection."""
+        known = self._connections.setdefault(incarnation, {})
+        if connection not in known:
+            known[connection] = None
+            connection.on_lost = lambda: self._on_lost(incarnation, connection)
+
+    def close(self) -> None:
+        for task in (*self._checks.values(), *self._first_tries.values()):
+            task.cancel()
+
+    # ---- brokers that this controller can reach
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        if delta.cluster_delta is None:
+            return
+        for broker_id, broker in delta.cluster_delta.brokers.changes.items():
+            before = self._serving.pop(broker_id, None)
+            after = None
+            if broker is not None and not broker.fenced and broker_id != self._node_id:
+                after = self._serving[broker_id] = BrokerIncarnation(broker_id, broker.epoch)
+            if before is not None and before != after:
+                self._forget(before)
+            where = None if broker is None else broker.endpoint(self._listener_name)
+            if after is not None and after != before and where is not None:
+                self._first_tries[after] = asyncio.get_running_loop().create_task(self._reach(after, where))
+
+    def _forget(self, incarnation: BrokerIncarnation) -> None:
+        self._reached.discard(incarnation)
+        first_tries = self._first_tries.pop(incarnation, None)
+        if first_tries is not None:
+            first_tries.cancel()
+
+    async def _reach(self, incarnation: BrokerIncarnation, where: Endpoint) -> None:
+        for pause_s in FIRST_TRIES_S:
+            await asyncio.sleep(pause_s)
+            if await self._accepts(where.host, where.port, CONNECT_TIMEOUT_S):
+                self._reached.add(incarnation)
+                return
+        log.info(
+            "Broker %d cannot be reached from here at %s:%d, which it advertises. It stays in the cluster while "
+            "it sends heartbeats; if its process dies, the controller notices it at the end of the session.",
+            incarnation.id,
+            where.host,
+            where.port,
+        )
+
+    # ---- brokers that have died
+
+    def _on_lost(self, incarnation: BrokerIncarnation, connection: MonitoredConnection) -> None:
+        known = self._connections.get(incarnation, {})
+        known.pop(connection, None)
+        if not known:
+            self._connections.pop(incarnation, None)
+            self._sessions.on_connection_lost(incarnation)
+            self._check(incarnation)
+
+    def _on_leadership(self) -> None:
+        for incarnation in self._sessions.unfenced_brokers():
+            self._check(incarnation)
+
+    def _check(self, incarnation: BrokerIncarnation) -> None:
+        if incarnation not in self._checks:
+            check = asyncio.get_running_loop().create_task(self._try(incarnation))
+            self._checks[incarnation] = check
+            check.add_done_callback(lambda _: self._checks.pop(incarnation, None))
+
+    async def _try(self, incarnation: BrokerIncarnation) -> None:
+        heard_s = self._sessions.last_heard_s(incarnation)
+        for pause_s in TRIES_S:
+            await asyncio.sleep(pause_s)
+            where = self._sessions.endpoint_of(incarnation, self._listener_name)
+            if where is None or self._sessions.last_heard_s(incarnation) != heard_s:
+                return
+            if await self._accepts(where.host, where.port, CONNECT_TIMEOUT_S) is False:
+                if self._sessions.last_heard_s(incarnation) != heard_s:
+                    return
+                if incarnation in self._reached:
+                    self._sessions.fence_dead(incarnation)
+                else:
+                    self._sessions.on_connection_lost(incarnation)
+                return

@@ -1,0 +1,88 @@
+"""What the active controller does: one thing after the other, and in steps, so that none keeps the loop to itself.
+
+A decision may concern tens of thousands of partitions, and what it rests on must stay as it is until its records are
+appended. So it is a generator, which yields wherever it can be interrupted. What takes longer than a slice goes on in
+the next turn of the loop, and whatever is asked of the controller meanwhile waits for it. What is short is done at
+once, within the call that asks for it.
+
+Counterpart: the event queue of QuorumController.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable, Generator
+from typing import NamedTuple, TypeAlias, TypeVar
+
+from broker.environment.environment import Clock
+from broker.environment.time_slicing import slice_end_s, work_on
+from protocol.errors import ApiError, ErrorCode
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+Steps: TypeAlias = Generator[None, None, T]
+"""Work that can be interrupted wherever it yields. It returns its result."""
+
+
+class _Job(NamedTuple):
+    steps: Steps[None]
+    give_up: Callable[[], None]
+
+
+class ControllerEventQueue:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._jobs: deque[_Job] = deque()
+        """What is to be done. The first may have begun."""
+        self._is_at_work = False
+        """Whether a step is being done in this moment."""
+        self._next_turn: asyncio.Handle | None = None
+
+    def add(self, steps: Steps[None], give_up: Callable[[], None] = lambda: None) -> None:
+        """Does the work after all that was added before: at once, if there is nothing. `give_up` is called in its place
+        if it is dropped."""
+        self._jobs.append(_Job(steps, give_up))
+        if not self._is_at_work and self._next_turn is None:
+            self._work()
+
+    def drop(self) -> None:
+        """Drops all work, what has begun as well. A step that calls this has to be the last of its work."""
+        jobs, self._jobs = self._jobs, deque()
+        if self._is_at_work:
+            jobs.popleft()
+        for job in jobs:
+            job.steps.close()
+            job.give_up()
+
+    def _work(self) -> None:
+        self._next_turn = None
+        self._is_at_work = True
+        end_s = slice_end_s(self._clock)
+        try:
+            while self._jobs:
+                job = self._jobs[0]
+                if not self._is_done(job.steps, end_s):
+                    break
+                if self._jobs and self._jobs[0] is job:
+                    self._jobs.popleft()
+                if self._clock.monotonic() >= end_s:
+                    break
+        finally:
+            self._is_at_work = False
+        if self._jobs:
+            self._next_turn = asyncio.get_running_loop().call_soon(self._work)
+
+    def _is_done(self, steps: Steps[None], end_s: float) -> bool:
+        """Goes on with the work. Returns False if the slice is over before it is done."""
+        try:
+            return work_on(steps, self._clock, end_s)
+        except ApiError as error:
+            if error.code != ErrorCode.NOT_CONTROLLER:  # No failure: another controller does it from now on.
+                logger.warning("An operation that the controller began itself has failed: %s.", error)
+        except Exception:
+            logger.exception("an operation that the controller began itself has failed")
+        return True

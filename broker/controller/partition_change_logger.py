@@ -1,0 +1,219 @@
+"""Tells in the log what the active controller changes in partitions: who leads now and why, what moves from where to
+where.
+
+A few changes have a line each. Where thousands come in a short time, in one request or in many, the others are counted,
+and one line tells of them when that time is over. Counterpart: the log lines of ReplicationControlManager.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from broker.controller.event_queue import Steps
+from broker.metadata.image import MetadataImage
+from broker.metadata.image_records import VersionedRecord
+from broker.metadata.partitions import NO_LEADER, NO_LEADER_CHANGE, RECOVERING, PartitionRegistration, without
+from protocol.messages.alter_partition import AlterPartitionRequest
+from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
+from protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest
+from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from protocol.messages.broker_registration import BrokerRegistrationRequest
+from protocol.messages.elect_leaders import ElectLeadersRequest
+from protocol.messages.unregister_broker import UnregisterBrokerRequest
+from protocol.metadata.topics import PartitionChangeRecord
+from protocol.schema import Message
+
+logger = logging.getLogger(__name__)
+
+LINES_MAX: Final = 10
+"""The most lines of each kind in a period."""
+PERIOD_S: Final = 10.0
+GROUPS_MAX: Final = 5
+"""The line that tells of the counted changes names this many groups of them, the largest."""
+
+
+class _ChangeCategory:
+    """Changes of one kind. `summary` is a format for their number."""
+
+    def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
+        """`group` is a format for the values that changes have in common."""
+        self._summary = summary
+        self._group = group
+        self._level = level
+        self._lines = 0
+        self._rest: Counter[tuple[object, ...]] = Counter()
+
+    def tell(self, line: str, *values: object) -> None:
+        """`line` is a format for the topic and the number of the partition, which come first, and for `values`. Changes
+        without a line are counted by their values, so that no text is made for them."""
+        if self._lines < LINES_MAX:
+            self._lines += 1
+            logger.log(self._level, line, *values)
+        else:
+            self._rest[values[2:]] += 1
+
+    @property
+    def is_open(self) -> bool:
+        return self._lines > 0
+
+    def end_period(self) -> None:
+        count = self._rest.total()
+        if count:
+            groups = self._rest.most_common(GROUPS_MAX)
+            others = count - sum(size for _, size in groups)
+            parts = [f"{size} {self._group % group}" for group, size in groups] + (
+                [f"{others} otherwise"] if others else []
+            )
+            logger.log(self._level, "%s: %s", self._summary.format(count), "; ".join(parts))
+        self._lines = 0
+        self._rest.clear()
+
+
+class PartitionChangeLogger:
+    def __init__(self) -> None:
+        self._leaders = _ChangeCategory("The leaders of {} more partitions have changed", "from %s to %s (%s)")
+        self._unclean = _ChangeCategory(
+            "{} more partitions are led by replicas that were not in sync", "by %s, after %s (%s)", logging.WARNING
+        )
+        self._again = _ChangeCategory(
+            "{} more partitions are led again by the last leader, which had not stopped cleanly",
+            "by %s (%s)",
+            logging.WARNING,
+        )
+        self._begun = _ChangeCategory("{} more partitions are being moved", "from %s to %s")
+        self._done = _ChangeCategory("{} more partitions have been moved", "from %s to %s")
+        self._cancelled = _ChangeCategory("The moves of {} more partitions are cancelled", "on %s")
+        self._period: asyncio.TimerHandle | None = None
+
+    def on_records(self, before: MetadataImage, records: Iterable[VersionedRecord], reason: str) -> Steps[None]:
+        """`before` is the image that the records change; `reason` says why the controller makes them."""
+        for record, _ in records:
+            yield
+            if not isinstance(record, PartitionChangeRecord):
+                continue
+            is_moved = not (record.replicas is record.removing_replicas is record.adding_replicas is None)
+            if not is_moved and record.leader == NO_LEADER_CHANGE:
+                continue
+            topic = before.topics.by_id.get(record.topic_id)
+            partition = None if topic is None else topic.partitions.get(record.partition_id)
+            if topic is None or partition is None:
+                continue
+            if record.leader not in (NO_LEADER_CHANGE, partition.leader):
+                self._on_leader(topic.name, partition, record, reason)
+            if is_moved:
+                self._on_move(topic.name, partition, record)
+        if self._period is None and any(kind.is_open for kind in self._kinds):
+            self._period = asyncio.get_running_loop().call_later(PERIOD_S, self._end_period)
+
+    def close(self) -> None:
+        if self._period is not None:
+            self._period.cancel()
+            self._end_period()
+
+    @property
+    def _kinds(self) -> tuple[_ChangeCategory, ...]:
+        return self._leaders, self._unclean, self._again, self._begun, self._done, self._cancelled
+
+    def _end_period(self) -> None:
+        self._period = None
+        for kind in self._kinds:
+            kind.end_period()
+
+    def _on_leader(self, topic: str, before: PartitionRegistration, record: PartitionChangeRecord, reason: str) -> None:
+        number, was, new = record.partition_id, _leader(before.leader), _leader(record.leader)
+        is_last = (record.leader,) == before.last_known_elr
+        # A replica that is the only one lacks nothing that another has.
+        if record.leader == NO_LEADER or _was_in_sync(before, record) or (is_last and len(before.replicas) == 1):
+            self._leaders.tell("The leader of %s-%d has changed from %s to %s: %s.", topic, number, was, new, reason)
+        elif is_last:
+            self._again.tell(
+                "%s-%d is led again by %s, its last leader, as no replica in sync has stopped cleanly: %s. Records "
+                "that its disk has not kept are lost.",
+                topic,
+                number,
+                new,
+                reason,
+            )
+        else:
+            self._unclean.tell(
+                "%s-%d is led by %s, which was not in sync, after %s: %s. Records that it lacks are lost.",
+                topic,
+                number,
+                new,
+                was,
+                reason,
+            )
+
+    def _on_move(self, topic: str, before: PartitionRegistration, record: PartitionChangeRecord) -> None:
+        number = record.partition_id
+        removing = _changed(before.removing_replicas, record.removing_replicas)
+        adding = _changed(before.adding_replicas, record.adding_replicas)
+        # During a reassignment new replicas stand before those to be removed, so the old order is known only at its
+        # beginning.
+        old = before.replicas
+        if before.is_reassigning:
+            old = tuple(sorted(without(old, before.adding_replicas)))
+        new = without(_changed(before.replicas, record.replicas), removing)
+        if removing or adding:
+            if new != without(before.replicas, before.removing_replicas):
+                self._begun.tell("%s-%d is being moved from %s to %s.", topic, number, _listed(old), _listed(new))
+        elif before.is_reassigning and set(new) == set(old):
+            self._cancelled.tell("The move of %s-%d is cancelled: it stays on %s.", topic, number, _listed(new))
+        elif new != old:
+            self._done.tell("%s-%d has been moved from %s to %s.", topic, number, _listed(old), _listed(new))
+
+
+def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
+    """Whether the new leader has all records that were acknowledged.
+
+    The record that ends a reassignment can both take a replica into the ISR, as the old leader asks, and have it lead.
+    One that cancels a reassignment may name an ISR for which no leader has vouched."""
+    if record.leader in before.isr or record.leader in before.elr:
+        return True
+    after = before.merge(record)
+    is_as_before_the_move = set(after.replicas) == set(without(before.replicas, before.adding_replicas))
+    is_cancelled = before.is_reassigning and is_as_before_the_move
+    return after.leader_recovery_state != RECOVERING and not is_cancelled
+
+
+def _leader(broker_id: int) -> str:
+    return "nobody" if broker_id == NO_LEADER else f"broker {broker_id}"
+
+
+def _listed(brokers: Sequence[int]) -> str:
+    return ", ".join(map(str, brokers))
+
+
+def reason_of(request: Message) -> str:
+    """Says why a request changes partitions."""
+    match request:
+        case BrokerHeartbeatRequest() if request.want_shut_down:
+            return f"broker {request.broker_id} is about to stop"
+        case BrokerHeartbeatRequest() if request.offline_log_dirs:
+            return f"broker {request.broker_id} has lost a log directory"
+        case BrokerHeartbeatRequest() if request.want_fence:
+            return f"broker {request.broker_id} does not serve yet"
+        case BrokerHeartbeatRequest():
+            return f"broker {request.broker_id} is back"
+        case BrokerRegistrationRequest():
+            return f"broker {request.broker_id} has restarted"
+        case UnregisterBrokerRequest():
+            return f"broker {request.broker_id} is unregistered"
+        case AssignReplicasToDirsRequest():
+            return f"broker {request.broker_id} has it in a log directory that is offline"
+        case AlterPartitionRequest():
+            return "its replicas in sync have changed"
+        case AlterPartitionReassignmentsRequest():
+            return "its replicas are reassigned"
+        case ElectLeadersRequest():
+            return "an election was asked for"
+        case _:
+            return f"by {type(request).__name__}"
+
+
+def _changed(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[int, ...]:
+    return current if change is None else tuple(change)

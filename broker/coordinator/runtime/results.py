@@ -1,0 +1,52 @@
+"""Answers of coordinators: a response if it is there at once, or else a future of it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import TypeAlias, TypeVar, cast
+
+from broker.environment.deferred import Deferred, then
+from broker.environment.time_slicing import slices
+
+K = TypeVar("K")
+T = TypeVar("T")
+R = TypeVar("R")
+
+Answer: TypeAlias = T | asyncio.Future[T]
+
+
+def answer_of(result: Deferred[T]) -> Answer[T]:
+    """Returns the result if it is there, else a future of it."""
+    return cast(T, result.result()) if result.done() else result.as_future()
+
+
+def gathered(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
+    """Returns all answers as one, in their order. It is a value if none of them is a future."""
+
+    async def gather() -> list[T]:
+        return [await answer if isinstance(answer, asyncio.Future) else answer for answer in answers]
+
+    if any(isinstance(answer, asyncio.Future) for answer in answers):
+        return asyncio.get_running_loop().create_task(gather())
+    return list(cast(Sequence[T], answers))
+
+
+async def in_portions(items: Sequence[K], size: int, ask: Callable[[Sequence[K]], Answer[list[T]]]) -> list[T]:
+    """Asks about `size` items at a time, lets others run in between, and returns all that was answered."""
+    found: list[T] = []
+    for some in slices(items, size):
+        answer = ask(some)
+        found += await answer if isinstance(answer, asyncio.Future) else answer
+        await asyncio.sleep(0)
+    return found
+
+
+def joined(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
+    """Returns the items of all answers as one list, in their order."""
+    return mapped(gathered(answers), lambda parts: [item for part in parts for item in part])
+
+
+def mapped(answer: Answer[T], make: Callable[[T], R]) -> Answer[R]:
+    """Returns the answer that `make` makes of this one."""
+    return then(answer, make) if isinstance(answer, asyncio.Future) else make(answer)

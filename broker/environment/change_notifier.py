@@ -1,0 +1,26 @@
+"""Lets callers wait for a change: each change wakes all of them, and they look again whether it is the one."""
+
+from __future__ import annotations
+
+import asyncio
+
+
+class ChangeNotifier:
+    def __init__(self) -> None:
+        self._waiters: dict[asyncio.Future[None], None] = {}
+
+    def tell(self) -> None:
+        """Wakes all that wait."""
+        waiters, self._waiters = self._waiters, {}
+        for waiter in waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+
+    async def wait(self, timeout_s: float) -> None:
+        """Waits until `tell` is called, or the time is up."""
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waiters[waiter] = None
+        try:
+            await asyncio.wait((waiter,), timeout=timeout_s)
+        finally:
+            self._waiters.pop(waiter, None)

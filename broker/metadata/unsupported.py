@@ -1,0 +1,89 @@
+"""Metadata that this node refuses to run on, because it could not keep what the metadata promises.
+
+These are features that are finalized above the served level and, on a node without an authorizer, access control lists,
+which nobody would enforce. A node that finds them in the log stops, and says why and what to do. It checks before it
+writes anything, and again whenever the metadata changes. ACLs that come later stop nobody: that is how a cluster is
+secured node by node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from broker.metadata.bootstrap import BootstrapMetadata
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import FeaturesImage, MetadataImage
+from broker.metadata.publishers import LoaderManifest
+from config.authorizer import STANDARD
+from protocol.features import METADATA_VERSION, unserved_levels
+
+AUTHORIZER = "authorizer"
+
+
+class UnsupportedMetadataError(Exception):
+    """`problems` says what this node cannot serve, and what to do about each."""
+
+    def __init__(self, problems: list[str]) -> None:
+        super().__init__("\n".join(problems))
+        self.problems = problems
+
+
+def refusals(image: MetadataImage, ignored: Collection[str] = ()) -> list[str]:
+    """Says why this node cannot run on the image. `ignored` are the keys of --insecure-ignore."""
+    problems = level_refusals(image.features)
+    if image.acls.acls and AUTHORIZER not in ignored:
+        problems.append(
+            f"The metadata has {len(image.acls.acls)} ACL(s), and this node has no authorizer to enforce them: "
+            f"every client could do everything. Set authorizer.class.name={STANDARD}, or start with "
+            f"--insecure-ignore {AUTHORIZER}."
+        )
+    return problems
+
+
+def activation_problems(image: MetadataImage, bootstrap: BootstrapMetadata) -> list[str]:
+    """Says why a controller cannot take over: because of levels in the log or, if that is empty, in the bootstrap
+    records."""
+    if image.features.metadata_version_level is not None:
+        return level_refusals(image.features)
+    levels = bootstrap.levels()
+    if not unserved_levels(levels):
+        return []
+    asked = ", ".join(f"{name} {level}" for name, level in sorted(levels))
+    return [
+        f"{bootstrap.source} asks for {asked}, not all of which this node serves. As the cluster has never run, empty "
+        "the directories and format them again with `barnabas format`. It takes the other options that the first "
+        "formatting had, such as --standalone and --add-scram"
+    ]
+
+
+def level_refusals(features: FeaturesImage) -> list[str]:
+    """Says which levels of the cluster this node does not serve, and what to do about each."""
+    levels = list(features.finalized.items())
+    if features.metadata_version_level is not None:
+        levels.append((METADATA_VERSION, features.metadata_version_level))
+    return unserved_levels(levels)
+
+
+class UnsupportedMetadataPublisher:
+    """Raises MetadataRefused, which stops the node. This is the first publisher, so nobody acts on such metadata."""
+
+    def __init__(
+        self,
+        ignored: Collection[str] = (),
+        on_ignored: Callable[[str], None] | None = None,
+        *,
+        has_authorizer: bool = False,
+    ) -> None:
+        self._ignored = frozenset(ignored)
+        self._on_ignored = on_ignored
+        self._has_authorizer = has_authorizer
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        if delta.features_delta is None and delta.acls_delta is None:
+            return
+        problems = refusals(image, {AUTHORIZER} if self._has_authorizer else self._ignored)
+        if problems:
+            raise UnsupportedMetadataError(problems)
+        self._ignored |= {AUTHORIZER}
+        if image.acls.acls and not self._has_authorizer and self._on_ignored is not None:
+            self._on_ignored(f"{len(image.acls.acls)} ACL(s) in the metadata are not enforced.")

@@ -1,0 +1,133 @@
+"""What the operator is told of changes in the metadata: topics that come and go, configuration, what will not work.
+
+A publisher. One line a change, and one for all of them where a request brings many. The first image tells of nothing
+that is new. Values are shown only of keys that are known not to be secret.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigsImage, MetadataImage, ResourceType
+from broker.metadata.part_deltas import ConfigsDelta
+from broker.metadata.publishers import LoaderManifest
+from broker.metadata.topics_delta import TopicsDelta
+from client.listing import some_of
+from config.broker_changes import find_broker_key
+from config.checks import is_off_default
+from config.definition import ConfigKey, Effect
+from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
+
+log = logging.getLogger(__name__)
+
+LINES_MAX: Final = 10
+"""So many changes of one kind may come together and still get a line each."""
+"""So many are named where there are more."""
+VALUE_MAX: Final = 200
+
+_KINDS: Final = {
+    ResourceType.TOPIC: "topic",
+    ResourceType.BROKER: "broker",
+    ResourceType.GROUP: "group",
+    ResourceType.CLIENT_METRICS: "client metrics",
+}
+
+
+class MetadataChangeLogger:
+    def __init__(self) -> None:
+        self._is_first = True
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        if self._is_first:
+            self._is_first = False
+            _tell_of_idle_settings(image.configs)
+            return
+        if delta.topics_delta is not None:
+            _tell_of_topics(delta.topics_delta)
+        if delta.configs_delta is not None:
+            _tell_of_configs(delta.configs_delta, image)
+
+
+def _tell_of_topics(delta: TopicsDelta) -> None:
+    """Logs the topics that were created, extended or deleted."""
+    created = [changed for changed in delta.changed.values() if changed.id not in delta.image.by_id]
+    deleted = [delta.image.by_id[topic_id].name for topic_id in delta.deleted_topic_ids]
+    if len(created) <= LINES_MAX:
+        for changed in created:
+            log.info("topic %s is created, with %d partition(s)", changed.name, len(changed.partition_changes))
+    else:
+        count = sum(len(changed.partition_changes) for changed in created)
+        names = some_of([changed.name for changed in created])
+        log.info("%d topics are created, with %d partitions: %s", len(created), count, names)
+    for changed in delta.changed.values() if len(delta.changed) <= LINES_MAX else ():
+        known = delta.image.by_id.get(changed.id)
+        if known is not None and changed.new_partitions:
+            log.info("topic %s now has %d partitions", known.name, len(known.partitions) + len(changed.new_partitions))
+    if len(deleted) <= LINES_MAX:
+        for name in deleted:
+            log.info("topic %s is deleted", name)
+    else:
+        log.info("%d topics are deleted: %s", len(deleted), some_of(deleted))
+
+
+def _tell_of_idle_settings(configs: ConfigsImage) -> None:
+    """Logs the settings of topics and groups that this node keeps for Apache Kafka, and does not follow."""
+    holders: dict[str, list[str]] = {}
+    for resource, config in configs.resources.items():
+        keys = {ResourceType.TOPIC: TOPIC_KEYS, ResourceType.GROUP: GROUP_KEYS}.get(resource.type, {})
+        for name, value in config.items():
+            key = keys.get(name)
+            if key is not None and key.effect is not Effect.EFFECT and is_off_default(key, value):
+                holders.setdefault(name, []).append(_title(resource))
+    for name, titles in sorted(holders.items()):
+        log.warning("%s is set, but without effect, for %s", name, some_of(titles))
+
+
+def _tell_of_configs(delta: ConfigsDelta, image: MetadataImage) -> None:
+    titles: list[str] = []
+    lines: list[str] = []
+    for resource, changed in delta.changes.items():
+        if not changed.changes:
+            continue
+        if resource.type == ResourceType.TOPIC and resource.name not in image.topics.by_name:
+            continue  # its configuration went with it
+        title = _title(resource)
+        titles.append(title)
+        if len(titles) <= LINES_MAX:
+            lines.append(f"configuration of {title} changed: {_described(resource, changed.changes)}")
+    if len(titles) <= LINES_MAX:
+        for line in lines:
+            log.info("%s", line)
+    else:
+        log.info("configurations of %d resources changed: %s", len(titles), some_of(titles))
+
+
+def _title(resource: ConfigResource) -> str:
+    if resource == CLUSTER_DEFAULT:
+        return "all brokers"
+    return f"{_KINDS.get(resource.type, 'resource')} {resource.name}"
+
+
+def _described(resource: ConfigResource, changes: dict[str, str | None]) -> str:
+    return ", ".join(_entry(_key_of(resource, name), name, value) for name, value in sorted(changes.items()))
+
+
+def _entry(key: ConfigKey | None, name: str, value: str | None) -> str:
+    if value is None:
+        return f"{name} removed"
+    return f"{name} (hidden)" if key is None or key.is_sensitive else f"{name}={value[:VALUE_MAX]}"
+
+
+def _key_of(resource: ConfigResource, name: str) -> ConfigKey | None:
+    match resource.type:
+        case ResourceType.TOPIC:
+            return TOPIC_KEYS.get(name)
+        case ResourceType.GROUP:
+            return GROUP_KEYS.get(name)
+        case ResourceType.BROKER:
+            return find_broker_key(name)
+        case ResourceType.CLIENT_METRICS:
+            return CLIENT_METRICS_KEYS.get(name)
+    return None

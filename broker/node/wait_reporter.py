@@ -1,0 +1,70 @@
+"""What a node waits for while it starts, or once it has lost its controllers: said in the log, and by /readyz.
+
+Counterpart: FutureUtils.waitWithLogging.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from raft.troubles import Troubles
+
+LOOK_S: Final = 1.0
+START_TOLD_AFTER_S: Final = 5.0
+
+A_LEADER: Final = "a controller that leads the metadata quorum"
+
+
+class WaitReporter:
+    def __init__(self, troubles: Troubles, what: Callable[[], str | None], is_started: Callable[[], bool]) -> None:
+        """`what` returns what the node waits for, to stand behind "it waits for"."""
+        self._troubles = troubles
+        self._what = what
+        self._is_started = is_started
+        self._last: str | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        self._task = asyncio.get_running_loop().create_task(self._watch())
+
+    def stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def explained(self, problem: str) -> str:
+        """Returns the problem with what is known of its causes."""
+        what = self._what()
+        return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._troubles.present()])
+
+    async def _watch(self) -> None:
+        while True:
+            await asyncio.sleep(LOOK_S)
+            self._report()
+
+    def _report(self) -> None:
+        what, last = self._what(), self._last
+        if last is not None and what != last:
+            self._troubles.over(_key(last), f"waits no longer for {last}")
+        self._last = what
+        if what is None:
+            return
+        causes = self._troubles.present()
+        detail = f": {'; '.join(causes)}" if causes else ""
+        if self._is_started():
+            self._troubles.report(_key(what), "this node", f"waits for {what}", detail=detail)
+        else:
+            self._troubles.report(
+                _key(what),
+                "this node",
+                f"waits for {what}",
+                detail=detail,
+                level=logging.INFO,
+                told_after_s=START_TOLD_AFTER_S,
+            )
+
+
+def _key(what: str) -> tuple[str, str]:
+    return "waiting", what

@@ -1,0 +1,95 @@
+"""Which part of a log a pass may compact, and whether that is worth it now: a pure function of plain values.
+
+A pass rewrites all segments before one of these, whichever comes first:
+
+- the active segment;
+- the one with the last stable offset, which is never above the high watermark;
+- one that has not been synced yet, for recovery may still cut it;
+- one that is too young for min.compaction.lag.ms.
+
+What lies behind the first dirty offset has not been compacted yet. A pass is worth it if that is enough of the whole
+(min.cleanable.dirty.ratio), or if some of it has waited for longer than max.compaction.lag.ms. Kafka's counterpart:
+LogCleanerManager.cleanableOffsets, LogToClean.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+_BASE_OFFSET: Final = attrgetter("base_offset")
+
+
+class SegmentSummary(NamedTuple):
+    base_offset: int
+    size: int
+    first_timestamp: int = -1
+    """The largest timestamp of its first batch; -1 if it has none. It matters only to max.compaction.lag.ms."""
+    largest_timestamp: int = -1
+    """It matters only to min.compaction.lag.ms."""
+
+
+class LogSummary(NamedTuple):
+    segments: Sequence[SegmentSummary]
+    """All of them; the last is the active one."""
+    log_start_offset: int
+    log_end_offset: int
+    last_stable_offset: int
+    recovery_point: int
+    first_dirty_offset: int | None
+    """What the checkpoint says; None if the log was never compacted."""
+    min_compaction_lag_ms: int
+    max_compaction_lag_ms: int
+    min_cleanable_dirty_ratio: float
+
+
+class CleanableRange(NamedTuple):
+    """What a pass could do."""
+
+    first_dirty_offset: int
+    is_reset: bool
+    """Whether the checkpoint could not be right: the log does not hold that offset."""
+    end_offset: int
+    """The base offset of the first segment that stays as it is."""
+    clean_bytes: int
+    dirty_bytes: int
+    delay_ms: int
+    """For how long max.compaction.lag.ms has been exceeded."""
+    is_worthwhile: bool
+
+    @property
+    def dirty_ratio(self) -> float:
+        total_bytes = self.clean_bytes + self.dirty_bytes
+        return self.dirty_bytes / total_bytes if total_bytes else 0.0
+
+
+def cleanable(log: LogSummary, now_ms: int) -> CleanableRange:
+    first_dirty_offset = log.log_start_offset if log.first_dirty_offset is None else log.first_dirty_offset
+    is_reset = not log.log_start_offset <= first_dirty_offset <= log.log_end_offset
+    if is_reset:
+        first_dirty_offset = log.log_start_offset
+
+    *sealed, active = log.segments
+    dirty = sealed[_floor(sealed, first_dirty_offset) :] if first_dirty_offset < active.base_offset else []
+    limit = min(log.last_stable_offset, log.recovery_point, active.base_offset)
+    if log.min_compaction_lag_ms > 0:
+        youngest_ms = now_ms - log.min_compaction_lag_ms
+        limit = min((limit, *(each.base_offset for each in dirty if each.largest_timestamp > youngest_ms)))
+    limit = max(limit, first_dirty_offset)
+    end_offset = active.base_offset if limit >= active.base_offset else log.segments[_floor(sealed, limit)].base_offset
+
+    # A segment in which the first dirty offset lies counts on both sides, as in Kafka.
+    clean_bytes = sum(each.size for each in sealed if each.base_offset < first_dirty_offset)
+    dirty_bytes = sum(each.size for each in dirty if each.base_offset < end_offset)
+    first_ms = min((each.first_timestamp for each in dirty if each.first_timestamp > 0), default=now_ms)
+    delay_ms = max(now_ms - log.max_compaction_lag_ms - first_ms, 0)
+    found = CleanableRange(first_dirty_offset, is_reset, end_offset, clean_bytes, dirty_bytes, delay_ms, False)
+    is_due = delay_ms > 0 or found.dirty_ratio > log.min_cleanable_dirty_ratio
+    return found._replace(is_worthwhile=is_due and dirty_bytes > 0)
+
+
+def _floor(segments: Sequence[SegmentSummary], offset: int) -> int:
+    """Returns the number of the segment that may hold the offset."""
+    return max(bisect_right(segments, offset, key=_BASE_OFFSET) - 1, 0)

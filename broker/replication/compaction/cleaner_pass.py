@@ -1,0 +1,228 @@
+"""One pass over one log: a compactor is told what to do, and its segments take their places as they are reported.
+
+The log belongs to the loop all the while. What the compactor reads is sealed, and what it writes is nobody's until it
+is swapped in (`storage/segment_replacement.py`). If the log is cut, moved, deleted or no longer compacted meanwhile,
+the pass is given up: nothing more is swapped in, and the first dirty offset stays where it was. The next pass does it
+all again. Counterpart: LogCleaner.CleanerThread.cleanLog, and abortCleaning.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import msgspec
+
+from broker.environment.compactors import CompactionError, Compactor
+from broker.replication.compaction.cleanable_range import CleanableRange
+from broker.replication.replica import Replica
+from protocol.errors import ApiError
+from storage.compaction.job import CompactionJob, CompactionResult, Replacement, SourceSegment
+from storage.failures import TransientStorageError
+from storage.leftovers import remove_cleaned
+from storage.log import Log
+from storage.offset_index import CorruptIndexError
+from storage.segment import Segment
+from storage.segment_replacement import SegmentReplacement, load_cleaned
+
+if TYPE_CHECKING:
+    from broker.replication.replica_manager import ReplicaManager
+
+T = TypeVar("T")
+
+WATCH_S: Final = 1.0
+"""How long a compactor may go on with a pass that nobody wants any more."""
+RETRY_S: Final = 1.0
+"""How long to wait before a step is tried again for which the disk had no room."""
+
+
+class CleanerConfig(msgspec.Struct, frozen=True):
+    """What a pass may use."""
+
+    map_bytes: int
+    map_load_factor: float
+    io_buffer_bytes: int
+    max_decompressed_bytes: int
+
+
+class CleanerPass:
+    def __init__(
+        self, manager: ReplicaManager, replica: Replica, cleanable: CleanableRange, compactor: Compactor
+    ) -> None:
+        self.replica = replica
+        self.cleanable = cleanable
+        self.compactor = compactor
+        self._manager = manager
+        self._log = replica.log
+        self._directory = replica.log.directory
+        """Where the log lay when the pass began. It may get another name, and another log this one."""
+        self._truncations = replica.log.truncations
+        self._given_up: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._is_last = False
+        self._lane = manager.executor.lane(f"{self._log.log_dir}:compaction")
+
+    def give_up(self, *, for_good: bool = False) -> None:
+        """Has the pass end soon. What is being swapped in is swapped in, even where that has to wait for room on the
+        disk, unless the log is about to be closed: then that is left to `Log.close`, or to the next start."""
+        self._is_last |= for_good
+        if not self.is_given_up:
+            self._given_up.set_result(None)
+
+    @property
+    def is_given_up(self) -> bool:
+        return self._given_up.done()
+
+    @property
+    def _is_wanted(self) -> bool:
+        replica, log = self.replica, self._log
+        return not (
+            self.is_given_up
+            or replica.is_stopped
+            or replica.log is not log
+            or log.failure is not None
+            or log.truncations != self._truncations
+            or not log.config.is_compacted
+            or replica.topic_partition in self._manager.moves
+        )
+
+    async def run(self, means: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
+        """Does the pass. `rate` tells how many bytes a second it may read and write now. Returns None if it was given
+        up. Raises CompactionFailed, and StorageError where the disk has failed. The compactor has ended unless there is
+        a result."""
+        result = None
+        try:
+            segments = await self.replica.change_log(self._claim_segments)
+            if segments:
+                result = await self._run(segments, means, rate)
+        finally:
+            self._log.is_being_compacted = False
+            if result is None:
+                await self._tidy_up()
+        return result
+
+    def _claim_segments(self) -> list[Segment]:
+        """Has retention leave the segments alone until the pass ends. Returns none if nobody wants the pass."""
+        if not self._is_wanted:
+            return []
+        self._log.is_being_compacted = True
+        return [each for each in self._log.segments if each.base_offset < self.cleanable.end_offset]
+
+    async def _run(
+        self, segments: Sequence[Segment], means: CleanerConfig, rate: Callable[[], float]
+    ) -> CompactionResult | None:
+        log, now_ms = self._log, self._manager.clock.wall_ms()
+        try:
+            job = await self._lane.run(_job, log, segments, self.cleanable, means, rate(), now_ms)
+        except (OSError, ApiError) as error:
+            if self._is_wanted:
+                raise CompactionError(str(error)) from error
+            return None
+        await self.compactor.begin(job)
+        self.compactor.limit(rate())  # It may have changed meanwhile.
+        sources = {segment.base_offset: segment for segment in segments}
+        while (report := await self._next_report()) is not None:
+            if isinstance(report, CompactionResult):
+                return await self.replica.change_log(lambda: self._end(report))
+            await self._replace([sources[each] for each in report.replaced], report)
+        return None
+
+    def _end(self, result: CompactionResult) -> CompactionResult | None:
+        if not self._is_wanted:
+            return None
+        if result.next_dirty_offset <= self.cleanable.first_dirty_offset:
+            raise CompactionError("log.cleaner.dedupe.buffer.size is too small for one key")
+        self._log.first_dirty_offset = result.next_dirty_offset
+        return result
+
+    async def _next_report(self) -> Replacement | CompactionResult | None:
+        """Returns None if the pass has been given up."""
+        report = asyncio.ensure_future(self.compactor.report())
+        try:
+            while self._is_wanted:
+                await asyncio.wait((report, self._given_up), timeout=WATCH_S, return_when=asyncio.FIRST_COMPLETED)
+                if report.done():
+                    return report.result()
+            return None
+        except CompactionError:
+            if self._is_wanted:
+                raise
+            return None  # It may have read what was just cut off.
+        finally:
+            report.cancel()
+
+    async def _replace(self, old: Sequence[Segment], replacement: Replacement) -> None:
+        """Has the new segment take its place, unless the log has changed."""
+        log = self._log
+        try:
+            new = await self._lane.run(load_cleaned, log, replacement.base_offset, replacement.size)
+        except (OSError, CorruptIndexError) as error:
+            if self._is_wanted:
+                raise CompactionError(str(error)) from error
+            return
+
+        def begin() -> SegmentReplacement | None:
+            return SegmentReplacement.begin(log, old, new) if self._is_wanted else None
+
+        under_way = await self.replica.change_log(begin)
+        if under_way is None:
+            self.give_up()
+            return
+        while (wait := await self._advance(under_way)) is not None:
+            await self._lane.run(wait)
+
+    async def _advance(self, under_way: SegmentReplacement) -> Callable[[], None] | None:
+        while True:
+            try:
+                return await self.replica.change_log(lambda: under_way.advance(self._manager.clock.wall_ms()))
+            except TransientStorageError:
+                if self._is_last:
+                    return None
+                await asyncio.sleep(RETRY_S)
+
+    async def _tidy_up(self) -> None:
+        """Ends the compactor, which may be in the middle of the pass, and removes what it leaves."""
+        await self.compactor.end()
+        if self._log.replacement is None:
+            with suppress(OSError):
+                await self._lane.run(remove_cleaned, self._log.files, self._directory)
+
+
+def _job(
+    log: Log,
+    segments: Sequence[Segment],
+    cleanable: CleanableRange,
+    means: CleanerConfig,
+    bytes_per_second: float,
+    now_ms: int,
+) -> CompactionJob:
+    """Describes the pass, on an executor, for that looks at the files."""
+    end_offset, config = cleanable.end_offset, log.config
+    # The owner may add producers meanwhile.
+    producers = list(log.producer_state.producers.values())
+    bases = [*(segment.base_offset for segment in segments), end_offset]
+    return CompactionJob(
+        directory=log.directory,
+        segments=[
+            SourceSegment(base, following, segment.size, log.files.modified_ms(segment.path()))
+            for (base, following), segment in zip(pairwise(bases), segments, strict=True)
+        ],
+        first_dirty_offset=cleanable.first_dirty_offset,
+        end_offset=end_offset,
+        later_aborted=log.aborted_transactions(end_offset, end_offset),
+        live_producers={each.producer_id: (each.producer_epoch, each.last_data_offset) for each in producers},
+        now_ms=now_ms,
+        delete_retention_ms=config.delete_retention_ms,
+        segment_bytes=config.segment_bytes,
+        offset_index_entries_max=config.offset_index_entries_max,
+        time_index_entries_max=config.time_index_entries_max,
+        index_interval_bytes=config.index_interval_bytes,
+        max_message_bytes=config.max_message_bytes,
+        max_decompressed_bytes=means.max_decompressed_bytes,
+        map_bytes=means.map_bytes,
+        map_load_factor=means.map_load_factor,
+        io_buffer_bytes=means.io_buffer_bytes,
+        max_bytes_per_second=bytes_per_second,
+    )

@@ -1,0 +1,427 @@
+"""The fetcher of what is followed from one leader, over a connection of its own.
+
+It goes round: cut logs that have parted from the leader's, ask for offsets where needed, let what was appended be
+synced where that counts, fetch, append. What to do is decided by `state_machine.py`; here it is done, one step after
+the other, each partition on its own replica. The leader is found by its id in the metadata, each time anew, so one that
+comes back elsewhere is found there.
+
+A fetch may wait at the leader for half a second, and partitions that come to be followed meanwhile must not wait with
+it: producers may be waiting for them, since an election is what brings them. Such a fetch is given up, connection and
+session with it, unless its answer is due within a moment. The next one has to name all partitions again, and where one
+comes, others mostly follow: fetches wait briefly at first, and longer the longer nothing has come.
+
+Counterpart: ReplicaFetcherThread, RemoteLeaderEndPoint.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from broker.environment.time_slicing import TimeSlicer, grouped
+from broker.metadata.registrations import Endpoint
+from broker.replication.follower.state_machine import (
+    FetchAction,
+    FetcherStateMachine,
+    FetchState,
+    Truncation,
+    backoff_s,
+)
+from broker.replication.leader.fetch_sessions import INITIAL_EPOCH
+from broker.replication.replica import Replica
+from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.ids import TopicPartition
+from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from protocol.schema import UnsupportedVersionError
+from raft.rpc import error_code
+from raft.troubles import Troubles
+from storage.failures import TransientStorageError
+from storage.log import AppendInfo
+from storage.validation import UnexpectedAppendOffsetError
+
+if TYPE_CHECKING:
+    from broker.replication.follower.fetchers import LeaderConnection, ReplicaFetchers
+
+log = logging.getLogger(__name__)
+
+LATEST: Final = -1
+EARLIEST: Final = -2
+GRACE_S: Final = 0.005
+"""How long an answer may take to come by itself before the fetch is given up for partitions that are new."""
+PATIENCE_S: Final = 0.05
+"""An answer that is due within this time is waited for all the same."""
+SHORTEST_WAIT_S: Final = 0.01
+WAIT_GROWTH: Final = 0.1
+"""How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
+SYNC_WAIT_S: Final = 1.0
+"""How long other partitions wait for those that are being synced."""
+
+
+class ReplicaFetcher:
+    def __init__(self, fetchers: ReplicaFetchers, leader_id: int, number: int) -> None:
+        self._fetchers = fetchers
+        self._manager = fetchers.manager
+        self._clock = fetchers.manager.clock
+        self._settings = fetchers.settings
+        self.leader_id = leader_id
+        self.number = number
+        self._quota = fetchers.manager.quotas.follower
+        self.machine = FetcherStateMachine(self._settings.max_bytes, self._settings.backoff_max_s, self._quota)
+        self._loop = asyncio.get_running_loop()
+        self._link: LeaderConnection | None = None
+        self._endpoint: Endpoint | None = None
+        self._failures = 0
+        self._troubles = Troubles(log, self._clock.monotonic)
+        self.fetches = 0
+        self._last_came_s = self._clock.monotonic()
+        self._answer_due_s = 0.0
+        self._asking: FetchRequest | None = None
+        self._is_interrupted = False
+        self._is_closing = False
+        self._idle: asyncio.Future[None] | None = None
+        self._task = self._loop.create_task(self._run(), name=str(self))
+
+    def __str__(self) -> str:
+        return f"ReplicaFetcher-{self.number}-{self.leader_id}"
+
+    # Which partitions.
+
+    def add(self, replica: Replica) -> None:
+        if self.machine.add(replica, replica.state.leader_epoch):
+            self._last_came_s = self._clock.monotonic()
+            if replica.settings.is_synced:
+                self._manager.request_flush(replica)
+            self._wake()
+
+    def remove(self, replica: Replica) -> None:
+        self.machine.remove((replica.topic_id, replica.topic_partition.partition))
+
+    def has_synced(self, replica: Replica) -> None:
+        if self.machine.synced((replica.topic_id, replica.topic_partition.partition)):
+            self._wake()
+
+    def has_stored_start(self, replica: Replica) -> None:
+        if self.machine.start_moved((replica.topic_id, replica.topic_partition.partition)):
+            self._wake()
+
+    def _wake(self) -> None:
+        if self._idle is not None and not self._idle.done():
+            self._idle.set_result(None)
+        elif self._asking is not None and self._answer_due_s > self._clock.monotonic() + PATIENCE_S:
+            self._loop.call_later(GRACE_S, self._interrupt, self._asking)
+
+    def _interrupt(self, asking: FetchRequest) -> None:
+        if asking is self._asking and not self._is_interrupted and self.machine.has_news:
+            self._is_interrupted = True
+            self._task.cancel()
+
+    def close(self) -> asyncio.Task[None]:
+        self._is_closing = True
+        self._task.cancel()
+        return self._task
+
+    # Going round.
+
+    async def _run(self) -> None:
+        try:
+            await self._go_round()
+        finally:
+            if self._link is not None:
+                self._link.close()
+
+    async def _go_round(self) -> None:
+        while not self._is_closing:
+            try:
+                await self._round()
+                if self._failures:
+                    self._failures = 0
+                    self._troubles.over(self, "can be fetched from again")
+                    self._manager.lost_leaders.heard(self.leader_id)
+            except (OSError, ApiError, UnsupportedVersionError) as error:
+                self._say_failed(error)
+                if isinstance(error, ConnectionError):
+                    is_refused = isinstance(error, ConnectionRefusedError)
+                    self._manager.lost_leaders.lost(self.leader_id, is_refused=is_refused)
+                await self._pause(backoff_s(self._failures, self._settings.backoff_max_s))
+                self._failures += 1
+            except Exception:
+                log.exception("%s: a round of fetching failed", self)
+                await self._pause(self._settings.backoff_max_s)
+
+    def _say_failed(self, error: Exception) -> None:
+        level = logging.INFO if self._failures == 0 else logging.DEBUG
+        log.log(level, "%s: broker %d cannot be fetched from: %s", self, self.leader_id, error or repr(error))
+        if not isinstance(error, OSError):  # else it is told elsewhere whom this node cannot reach
+            self._troubles.report(self, f"broker {self.leader_id}", f"cannot be fetched from: {error}")
+
+    async def _round(self) -> None:
+        machine, now_s = self.machine, self._clock.monotonic()
+        for state in machine.cuts(now_s):
+            await self._truncate(state)
+        states = machine.look_ups(now_s)
+        if states:
+            await self._look_up(states)
+            return
+        await self._until_synced()
+        request = machine.next_fetch(self._clock.monotonic())
+        if request is None:
+            await self._pause(None)
+            return
+        try:
+            response = await self._fetch(request)
+        except BaseException:
+            machine.failed()
+            raise
+        if response is not None:
+            await self._take(response, is_full=request.session_epoch == INITIAL_EPOCH)
+
+    async def _pause(self, pause_s: float | None) -> None:
+        """Waits until a partition is added, the time is up, or the pause of a partition is over."""
+        due_s = self.machine.next_due_s()
+        if pause_s is None and due_s is not None:
+            pause_s = max(0.0, due_s - self._clock.monotonic())
+        self._idle = self._loop.create_future()
+        try:
+            await asyncio.wait((self._idle,), timeout=pause_s)
+        finally:
+            self._idle = None
+
+    async def _until_synced(self) -> None:
+        """Waits until what has to be on disk before the next fetch is there. Partitions that need not wait for it do
+        all the same, rather than be fetched by themselves: everything is synced together, and seldom slowly."""
+        end_s = self._clock.monotonic() + SYNC_WAIT_S
+        while (waiting := self.machine.unsynced) and (left_s := end_s - self._clock.monotonic()) > 0:
+            for state in waiting:
+                replica = _replica(state)
+                if replica.settings.is_synced:
+                    self._manager.request_flush(replica)
+                else:
+                    self.machine.synced(state.key)
+            await self._pause(left_s)
+
+    # Asking the leader.
+
+    def _linked(self) -> LeaderConnection:
+        endpoint = self._fetchers.endpoint_of(self.leader_id)
+        if endpoint is None:
+            raise ConnectionError("the metadata does not have its address")
+        if self._link is None or endpoint != self._endpoint:
+            if self._link is not None:
+                self._link.close()
+            client_id = f"broker-{self._settings.broker_id}-fetcher-{self.number}"
+            self._link, self._endpoint = self._fetchers.connect(endpoint, client_id), endpoint
+        return self._link
+
+    async def _fetch(self, request: FetchRequest) -> FetchResponse | None:
+        """Asks the leader. Returns None if the fetch was given up for partitions that are new."""
+        settings = self._settings
+        request.replica_state = FetchRequest.ReplicaState(
+            replica_id=settings.broker_id, replica_epoch=self._fetchers.broker_epoch()
+        )
+        now_s = self._clock.monotonic()
+        request.max_wait_ms = self._wait_ms(now_s)
+        self._answer_due_s = now_s + request.max_wait_ms / 1000
+        request.min_bytes = settings.min_bytes
+        request.max_bytes = settings.response_max_bytes
+        link = self._linked()
+        self._asking, self._is_interrupted = request, False
+        self.fetches += 1
+        try:
+            response = await link.send(request)
+        except asyncio.CancelledError:
+            if not self._is_interrupted or self._is_closing:
+                raise
+            self._task.uncancel()
+            self.machine.failed()
+            return None
+        finally:
+            self._asking = None
+        assert isinstance(response, FetchResponse)
+        return response
+
+    def _wait_ms(self, now_s: float) -> int:
+        """Returns how long the fetch may wait at the leader, which is no longer than until the pause of a partition is
+        over. It is not to wait at all if there was no room in it for all that is new."""
+        if self.machine.has_news:
+            return 0
+        wait_s = max(SHORTEST_WAIT_S, (now_s - self._last_came_s) * WAIT_GROWTH)
+        due_s = self.machine.next_due_s()
+        if due_s is not None:
+            wait_s = min(wait_s, max(0.0, due_s - now_s))
+        return min(self._settings.wait_max_ms, round(wait_s * 1000))
+
+    async def _look_up(self, states: Sequence[FetchState]) -> None:
+        """Asks the leader where the logs end, and then where they begin. The order matters, since what lies between the
+        two answers only grows."""
+        ends = await self._offsets(states, LATEST)
+        starts = await self._offsets(states, EARLIEST)
+        now_s = self._clock.monotonic()
+        for state in states:
+            start, end = starts[state], ends[state]
+            code = ErrorCode(end.error_code or start.error_code)
+            if code != ErrorCode.NONE:
+                cause = f"does not send the offsets of partitions: {code.name}"
+                detail = f", {state.replica.topic_partition} among them"
+                self._troubles.report((self, "offsets", code), f"broker {self.leader_id}", cause, detail=detail)
+                self.machine.look_up_failed(state, code, now_s)
+                continue
+            self.machine.looked_up(state, start.offset, end.offset, now_s)
+            log.log(
+                logging.INFO if state.failures == 0 else logging.DEBUG,
+                "%s: offset %d is out of range at the leader, which has [%d, %d)",
+                state.replica.topic_partition,
+                state.replica.log.log_end_offset,
+                start.offset,
+                end.offset,
+            )
+
+    async def _offsets(
+        self, states: Sequence[FetchState], timestamp: int
+    ) -> dict[FetchState, ListOffsetsResponse.ListOffsetsPartitionResponse]:
+        topics = grouped(states, lambda state: state.replica.topic_partition.topic)
+        request = ListOffsetsRequest(
+            replica_id=self._settings.broker_id,
+            topics=[
+                ListOffsetsRequest.ListOffsetsTopic(
+                    name=topic,
+                    partitions=[
+                        ListOffsetsRequest.ListOffsetsPartition(
+                            partition_index=state.replica.topic_partition.partition,
+                            current_leader_epoch=state.leader_epoch,
+                            timestamp=timestamp,
+                        )
+                        for state in of_topic
+                    ],
+                )
+                for topic, of_topic in topics.items()
+            ],
+        )
+        response = await self._linked().send(request)
+        assert isinstance(response, ListOffsetsResponse)
+        found = {
+            TopicPartition(topic.name, answer.partition_index): answer
+            for topic in response.topics
+            for answer in topic.partitions
+        }
+        missing = ListOffsetsResponse.ListOffsetsPartitionResponse(error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return {state: found.get(state.replica.topic_partition, missing) for state in states}
+
+    # Taking what comes.
+
+    async def _take(self, response: FetchResponse, *, is_full: bool) -> None:
+        """Takes the leader's answer. With `is_full` it answers a request that named everything, as comes after a
+        session that has ended."""
+        code, partitions = self.machine.answered(response)
+        if code != ErrorCode.NONE:
+            if is_full:
+                raise ApiError(code)
+            log.info("%s: the fetch session has ended: %s", self, code.name)
+            return
+        turns = TimeSlicer(self._clock)
+        for state, data in partitions:
+            now_s = self._clock.monotonic()
+            if self.machine.judge(state, data, now_s) is FetchAction.APPEND:
+                await self._append(state, data)
+            elif data.error_code:
+                self._say_refused(state, data.error_code)
+            await turns.pause()
+
+    def _say_refused(self, state: FetchState, code: int) -> None:
+        partition, name = state.replica.topic_partition, error_code(code).name
+        log.debug("%s: broker %d answers with %s", partition, self.leader_id, name)
+        if state.failures > 3:
+            cause = f"lets partitions not be fetched: {name}"
+            self._troubles.report((self, code), f"broker {self.leader_id}", cause, detail=f", {partition} among them")
+
+    async def _append(self, state: FetchState, data: FetchResponse.PartitionData) -> None:
+        replica, machine = _replica(state), self.machine
+        records: Any = data.records
+        is_cut_short = False
+        try:
+            if records:
+                is_cut_short = not await self._append_records(state, records)
+        except (ApiError, StorageError) as error:
+            log.error(
+                "%s: the records of broker %d cannot be appended: %s", replica.topic_partition, self.leader_id, error
+            )
+            machine.pause(state, self._clock.monotonic())
+            return
+        except Exception:
+            if not replica.is_stopped:
+                raise
+            return  # It has been told, and the replica is offline.
+        if machine.is_current(state):
+            self._quota.record_of(replica.topic_partition, len(records or b""))
+            replica.learn(data.high_watermark, data.log_start_offset)
+            machine.appended(state, data.high_watermark, self._clock.monotonic(), is_cut_short=is_cut_short)
+
+    async def _append_records(self, state: FetchState, records: Any) -> bool:
+        """Appends what came. Returns False if none of it could be used."""
+        replica, now_ms = _replica(state), self._clock.wall_ms()
+        try:
+            return await _size_of(replica.append_as_follower(records, state.leader_epoch, now_ms)) > 0
+        except UnexpectedAppendOffsetError as error:
+            # At once, with the records at hand: what comes before the leader's first offset cannot be fetched again.
+            self.machine.overlapped(state, error.first_offset)
+        await self._truncate(state)
+        try:
+            return await _size_of(replica.append_as_follower(records, state.leader_epoch, now_ms)) > 0
+        except UnexpectedAppendOffsetError as error:
+            raise ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)) from None
+
+    # Truncating.
+
+    async def _truncate(self, state: FetchState) -> None:
+        replica, cut = _replica(state), state.cut
+        assert cut is not None
+        partition_log = replica.log
+        if cut.is_whole or cut.offset < partition_log.log_end_offset:  # else both logs agree to the end
+            log.log(
+                logging.WARNING if cut.offset < partition_log.high_watermark else logging.INFO,
+                "%s: truncated %s %d, it ended at %d",
+                replica.topic_partition,
+                "fully, to go on at" if cut.is_whole else "to",
+                cut.offset,
+                partition_log.log_end_offset,
+            )
+        try:
+            await self._lower_checkpoint(replica, cut)
+            if self.machine.is_current(state):
+                await replica.truncate_as_follower(cut.offset, state.leader_epoch, is_whole=cut.is_whole)
+        except (ApiError, StorageError) as error:
+            log.error("%s cannot be truncated: %s", replica.topic_partition, error)
+            self.machine.pause(state, self._clock.monotonic())
+        else:
+            self.machine.truncated(state)
+
+    async def _lower_checkpoint(self, replica: Replica, cut: Truncation) -> None:
+        """Lowers the recovery point on disk before the log is cut, since what takes the place of the records is not on
+        disk yet."""
+        manager, partition_log = self._manager, replica.log
+        directory = manager.directories.of(partition_log)
+        job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
+        while not replica.is_stopped:
+            # Without news there may still be one on its way that says the same: to be waited for in the lane.
+            await manager.run_in_order(partition_log.log_dir, _nothing if job is None else job.run)
+            if directory.is_checkpoint_due:
+                raise TransientStorageError(partition_log.log_dir, "there is no room for its checkpoint")
+            # Meanwhile a sync may have ended that was under way, and another checkpoint been made that tells of it.
+            job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
+            if job is None:
+                return
+
+
+def _replica(state: FetchState) -> Replica:
+    assert isinstance(state.replica, Replica)
+    return state.replica
+
+
+async def _size_of(appended: AppendInfo | asyncio.Future[AppendInfo]) -> int:
+    return (await appended if isinstance(appended, asyncio.Future) else appended).size
+
+
+def _nothing() -> None:
+    pass

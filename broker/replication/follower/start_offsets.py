@@ -1,0 +1,52 @@
+"""Where the logs of followers begin, as far as the leader may be told.
+
+A follower learns from its leader that records were deleted, and the deletion is answered once all replicas have said
+that theirs begin there, too. What has been said must be so after a crash: where the beginning lies within a segment, it
+is told once a checkpoint on disk has it, as the leader's own is before the answer. Other than here, Apache Kafka's
+followers tell at once, and write within the minute (log.flush.start.offset.checkpoint.interval.ms).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from broker.replication.replica import Replica
+    from broker.replication.replica_manager import ReplicaManager
+
+NO_ROOM_RETRY_S: Final = 1.0
+
+
+class FollowerStartOffsets:
+    def __init__(self, manager: ReplicaManager) -> None:
+        self._manager = manager
+        self._told: dict[Replica, int] = {}
+        """What leaders go on being told of logs whose beginning has moved and is not on disk yet."""
+
+    def told(self, replica: Replica) -> int:
+        start_offset = replica.log.log_start_offset
+        return min(self._told.get(replica, start_offset), start_offset)
+
+    def moved(self, replica: Replica, before: int) -> None:
+        """Has the new beginning of the replica's log stored before the leader is told. The log began at `before` until
+        now."""
+        if replica.log.log_start_offset > replica.log.segments[0].base_offset:
+            self._told.setdefault(replica, before)
+            self._write(replica)
+
+    def _write(self, replica: Replica) -> None:
+        offset = replica.log.log_start_offset
+        written = self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
+        written.add_done_callback(lambda _: self._written(replica, offset))
+
+    def _written(self, replica: Replica, offset: int) -> None:
+        log = replica.log
+        if replica.is_stopped or log.failure is not None:
+            self._told.pop(replica, None)
+        elif log.log_start_offset != offset:
+            return  # It has moved on, and the write for that is under way.
+        elif self._manager.directories.of(log).is_checkpoint_due:
+            asyncio.get_running_loop().call_later(NO_ROOM_RETRY_S, self._write, replica)
+        elif self._told.pop(replica, None) is not None:
+            self._manager.fetchers.has_stored_start(replica)

@@ -1,0 +1,86 @@
+"""Reading a sealed segment in large pieces, and the error that says where it is damaged."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from protocol.errors import DecodeError
+from protocol.records.batch import (
+    ATTRIBUTES_POSITION,
+    CRC_POSITION,
+    LOG_OVERHEAD_BYTES,
+    RecordBatch,
+    read_batch,
+)
+from protocol.records.crc import crc32c
+from storage.failures import CorruptLogError
+from storage.files import File
+
+
+def corrupt(path: str, position: int, cause: object) -> CorruptLogError:
+    return CorruptLogError(path.rpartition("/")[0], f"{path} at position {position}: {cause}")
+
+
+class SegmentChunk:
+    """Bytes of a segment that begin with a batch. Whoever gets it moves `at` from batch to batch, as far as there are
+    whole ones, before the next piece is read into the same memory."""
+
+    __slots__ = ("at", "data", "path", "position")
+
+    def __init__(self, path: str, position: int, data: memoryview) -> None:
+        self.path = path
+        self.position = position
+        self.data = data
+        self.at = 0
+
+    def next_batch(self) -> RecordBatch | None:
+        """Return the batch at `at`, None if it is not whole. Raises CorruptLogError if that cannot be one, or if its
+        checksum is wrong."""
+        try:
+            batch = read_batch(self.data, self.at, len(self.data))
+        except DecodeError as error:
+            raise self.corrupt(error) from None
+        if batch is not None and not batch.is_valid_crc():
+            raise self.corrupt("the checksum of the batch is wrong")
+        return batch
+
+    def corrupt(self, cause: object) -> CorruptLogError:
+        return corrupt(self.path, self.position + self.at, cause)
+
+
+def read_chunks(
+    file: File, path: str, position: int, end: int, buffer: memoryview, batch_bytes_max: int
+) -> Iterator[SegmentChunk]:
+    """Yield the segment from `position` on, where a batch must start. Raises CorruptLogError if the last one is not
+    whole.
+
+    A batch that is larger than the buffer gets memory of its own. If it is also larger than `batch_bytes_max`, which
+    was perhaps different when it came, its checksum is found right before that.
+    """
+    while position < end:
+        room = buffer
+        piece = SegmentChunk(path, position, room[: file.pread_into(room[: end - position], position)])
+        if len(piece.data) < min(len(room), end - position):
+            raise piece.corrupt("the file ends before the segment does")
+        yield piece
+        if not piece.at:
+            size = int.from_bytes(piece.data[8:LOG_OVERHEAD_BYTES], "big") + LOG_OVERHEAD_BYTES
+            if len(piece.data) == end - position or size > end - position:
+                raise piece.corrupt("the segment ends within a batch")
+            if size > batch_bytes_max and not _is_sound(file, position, size, buffer):
+                raise piece.corrupt(f"there is no valid batch of {size} bytes")
+            piece = SegmentChunk(path, position, memoryview(file.pread(size, position)))
+            yield piece
+        position += piece.at
+
+
+def _is_sound(file: File, position: int, size: int, buffer: memoryview) -> bool:
+    """Check a batch of the current format without holding it in memory."""
+    crc, at, end = 0, position + ATTRIBUTES_POSITION, position + size
+    while at < end:
+        count = file.pread_into(buffer[: end - at], at)
+        if not count:
+            return False
+        crc = crc32c(buffer[:count], crc, 0)
+        at += count
+    return crc == int.from_bytes(file.pread(4, position + CRC_POSITION), "big")

@@ -1,0 +1,186 @@
+"""What stays of a batch.
+
+A record stays if no later one of its key is in the map, or if the map was full before it came. A tombstone goes once
+its batch's delete horizon has passed: the first pass that meets it writes the horizon into the batch's header
+(KIP-534), so that whoever reads the log from its start has time to see it. The same holds for the marker of a
+transaction of which no batch is left. Records of aborted transactions go at once. Control batches are never compared by
+key.
+
+Two kinds of batches stay when all of their records go, emptied: those that tell the last sequence number, or the epoch,
+of a producer that is still known, and the last batch of the pass, so that the log keeps its offsets.
+
+A batch of which all stays is copied as it is; what is written anew is, byte for byte, what Kafka's cleaner makes of it.
+Batches of the old formats always become new ones, as in Kafka 4. Kafka's counterpart: the RecordFilter of
+Cleaner.cleanInto, and MemoryRecords.filterTo.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable
+
+from protocol.errors import DecodeError
+from protocol.records.batch import (
+    ATTRIBUTES_POSITION,
+    COMPRESSION_MASK,
+    CURRENT_MAGIC,
+    DELETE_HORIZON_FLAG,
+    HEADER_BYTES,
+    RecordBatch,
+)
+from protocol.records.builder import COVERED, build_batch, seal
+from protocol.records.compression import compress
+from protocol.records.record import NO_TIMESTAMP, Record
+from protocol.wire import Buffer
+from storage.compaction.chunks import SegmentChunk
+from storage.compaction.job import CompactionJob, CompactionStats
+from storage.compaction.key_map import FilterRules, KeyMap, with_horizon
+from storage.compaction.output import CleanedSegment
+from storage.compaction.transactions import TransactionTracker
+
+
+class RecordFilter:
+    """Copies batches into new segments, as far as they stay."""
+
+    def __init__(
+        self,
+        job: CompactionJob,
+        keys: KeyMap,
+        mapped_end_offset: int,
+        transactions: TransactionTracker,
+        stats: CompactionStats,
+    ) -> None:
+        """Below `mapped_end_offset` the map knows all keys."""
+        self._job = job
+        self._keys = keys
+        self._rules = FilterRules(mapped_end_offset, job.now_ms, job.now_ms + job.delete_retention_ms)
+        self._transactions = transactions
+        self._stats = stats
+        last_offsets = {job.end_offset - 1, *(last_offset for _, last_offset in job.live_producers.values())}
+        self._last_offsets = memoryview(array("q", sorted(last_offsets)))
+        """The batches of data that end with one of these stay."""
+        self.keeps_old_tombstones = True
+        """Whether those of the old formats, which have no horizon, stay in this segment."""
+
+    def copy(self, piece: SegmentChunk, target: CleanedSegment) -> None:
+        """Copy the whole batches of a piece. Raises CorruptLogError where one cannot be read."""
+        stats = self._stats
+        while True:
+            piece.at, records_read, records_kept, without_key = self._keys.filter_batches(
+                piece.data, piece.at, self._rules, self._last_offsets, target
+            )
+            stats.records_read += records_read
+            stats.records_written += records_kept
+            stats.invalid_records += without_key
+            batch = piece.next_batch()
+            if batch is None:
+                return
+            try:
+                kept = self._what_stays(batch)
+            except DecodeError as error:
+                raise piece.corrupt(error) from None
+            if kept is not None:
+                target.append(kept)
+            piece.at += batch.size
+
+    def _what_stays(self, batch: RecordBatch) -> Buffer | None:
+        """Return the batch itself, a new one in its place, or None."""
+        if batch.magic < CURRENT_MAGIC:
+            stays = self._what_stays(self._in_current_format(batch))
+            return None if stays is None else self._narrowed(RecordBatch(memoryview(stays)))
+        if batch.is_control:
+            is_needless = self._transactions.is_needless(batch)
+            horizon_ms = batch.delete_horizon_ms
+            loses_all = not batch.records_count or (
+                is_needless and horizon_ms is not None and horizon_ms <= self._job.now_ms
+            )
+        else:
+            is_needless = False
+            loses_all = self._transactions.is_aborted(batch)
+        stays_empty = batch.next_offset == self._job.end_offset or self._is_last_of_producer(batch)
+        if loses_all and not stays_empty:
+            return None
+        self._stats.records_read += batch.records_count
+        if loses_all:
+            return _emptied(batch)
+        if batch.is_control:
+            self._stats.records_written += batch.records_count
+            if not is_needless or batch.has_delete_horizon:
+                return batch.buffer
+            return _sealed(with_horizon(batch, batch.payload(), self._rules.new_horizon_ms))
+        kept, without_key, new_batch = self._keys.filter_records(
+            batch, batch.payload(self._job.max_decompressed_bytes), self._rules
+        )
+        self._stats.records_written += kept
+        self._stats.invalid_records += without_key
+        if not kept:
+            return _emptied(batch) if stays_empty else None
+        return batch.buffer if new_batch is None else _sealed(new_batch)
+
+    def _is_last_of_producer(self, batch: RecordBatch) -> bool:
+        producer = self._job.live_producers.get(batch.producer_id) if batch.has_producer_id else None
+        if producer is None:
+            return False
+        epoch, last_data_offset = producer
+        if last_data_offset >= 0:
+            return batch.last_offset == last_data_offset
+        return batch.is_control and batch.producer_epoch == epoch
+
+    def _in_current_format(self, batch: RecordBatch) -> RecordBatch:
+        records = [
+            record
+            for record in batch.records(self._job.max_decompressed_bytes)
+            if record.value is not None
+            or record.key is None
+            or self.keeps_old_tombstones
+            or record.offset >= self._rules.mapped_end_offset
+        ]
+        return in_current_format(batch, records)
+
+    def _narrowed(self, batch: RecordBatch) -> Buffer:
+        """Return the batch with no more offsets than its records have. Only one that a producer has numbered needs the
+        others, and the old formats know no such numbers; and the last batch of the pass, where Kafka's loses them."""
+        if not batch.records_count or batch.next_offset == self._job.end_offset:
+            return batch.buffer
+        return build_batch(
+            batch.records(self._job.max_decompressed_bytes),
+            compression=batch.compression,
+            log_append_time=batch.max_timestamp if batch.timestamp_type else None,
+            delete_horizon_ms=batch.delete_horizon_ms,
+        )
+
+
+def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBatch:
+    """Return a batch of the current format with some records of an old one."""
+    new_batch = build_batch(
+        records,
+        base_offset=batch.base_offset,
+        last_offset=batch.last_offset,
+        compression=batch.compression,
+        log_append_time=batch.max_timestamp if batch.timestamp_type else None,
+    )
+    return RecordBatch(memoryview(new_batch), batch.position)
+
+
+def _sealed(new_batch: Buffer) -> bytes:
+    """Compress the records of a batch if its attributes say so, and set length and checksum."""
+    header = RecordBatch(memoryview(new_batch))
+    covered, records = header.buffer[ATTRIBUTES_POSITION:HEADER_BYTES], header.buffer[HEADER_BYTES:]
+    payload = compress(header.compression, records) if header.compression else records
+    return b"".join(
+        (seal(header.base_offset, header.partition_leader_epoch, covered, payload), covered, payload),
+    )
+
+
+def _emptied(batch: RecordBatch) -> bytes:
+    covered = COVERED.pack(
+        batch.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_FLAG),
+        batch.last_offset_delta,
+        NO_TIMESTAMP,
+        batch.max_timestamp,
+        batch.producer_id,
+        batch.producer_epoch,
+        batch.base_sequence,
+        0,
+    )
+    return seal(batch.base_offset, batch.partition_leader_epoch, covered, b"") + covered

@@ -1,0 +1,247 @@
+"""Flushing a log: what it has changed and not synced yet, and the job that syncs it.
+
+The log's owner notes each change in `UnsyncedChanges` and makes a `FlushJob` of them. An executor runs the job once,
+and the owner takes it back: see Log.flush_begin. The job syncs everything that recovery will rely on below the new
+recovery point, in an order that a crash may cut anywhere: leader epochs, removed names, the topic's id, batches, the
+indexes of sealed segments, producer snapshots, new names. An error is final: nothing is synced a second time after a
+failure, because the kernel may have dropped what it could not write and report success (the directory goes offline).
+
+The job also writes the indexes of segments that were just rolled, because those of a full segment take too long for the
+event loop. Before the owner truncates or deletes such a segment it has the job leave it out, so that nothing is written
+in the place of what comes next.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from typing import TypeVar
+
+from protocol.errors import StorageError
+from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs
+from storage.files import Files
+from storage.leader_epochs import LeaderEpochs
+from storage.log_setup import topic_id_path
+from storage.open_segments import OpenSegments
+from storage.producer_snapshot import ProducerSnapshots
+from storage.readable_log import floor_of
+from storage.segment import TRANSACTION_INDEX, Segment
+
+T = TypeVar("T")
+
+
+class FlushJob:
+    """The part of a flush that waits for the disk."""
+
+    def __init__(
+        self,
+        files: Files,
+        directory: str,
+        log_dir: str,
+        offset: int,
+        segments: Sequence[tuple[Segment, bool]],
+        *,
+        leader_epochs: bytes | None,
+        snapshots: Sequence[str],
+        sync_removals: bool,
+        sync_directory: bool,
+        sync_parent: bool,
+        sync_topic_id: bool,
+    ) -> None:
+        """Each of `segments` comes with whether it is sealed."""
+        self.offset = offset
+        """Everything below this is on disk after `run`."""
+        self._files = files
+        self._directory = directory
+        self._log_dir = log_dir
+        self._segments = segments
+        self._leader_epochs = leader_epochs
+        self._snapshots = snapshots
+        self._sync_removals = sync_removals
+        self._sync_directory = sync_directory or leader_epochs is not None
+        self._sync_parent = sync_parent
+        self._sync_topic_id = sync_topic_id
+        self._writing = threading.Lock()
+        self._left_out: set[Segment] = set()
+
+    @property
+    def sealed(self) -> list[Segment]:
+        """The segments whose index files are up to date after `run`."""
+        return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
+
+    def leave_out(self, segments: Iterable[Segment]) -> None:
+        """Leave the index files of these segments to the owner from now on. If the job is just writing one, this waits
+        for it."""
+        with self._writing:
+            self._left_out.update(segments)
+
+    def run(self) -> None:
+        """Sync everything. Raises StorageError if anything could not be synced."""
+        try:
+            self._run()
+        except OSError as e:
+            # This holds for a full disk, too: what a sync could not write may be lost.
+            raise StorageError(self._log_dir, f"syncing {self._directory}: {e}") from e
+
+    def _run(self) -> None:
+        files = self._files
+        if self._leader_epochs is not None:
+            path = f"{self._directory}/{LEADER_EPOCH_CHECKPOINT}"
+            _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
+        if self._sync_removals:
+            # A segment that was truncated away must not come back beside what took its place.
+            _unless_gone(files.sync_dir, self._directory)
+        if self._sync_topic_id:
+            # Without the topic's id nobody can tell whose the batches are.
+            _unless_gone(files.sync_file, topic_id_path(self._directory))
+        for segment, is_sealed in self._segments:
+            _unless_gone(_sync_batches, segment)
+            if is_sealed:
+                _unless_gone(self._seal, segment)
+        for path in self._snapshots:
+            _unless_gone(files.sync_file, path)
+        if self._sync_directory:
+            _unless_gone(files.sync_dir, self._directory)
+        if self._sync_parent:
+            files.sync_dir(self._log_dir)
+
+    def _seal(self, segment: Segment) -> None:
+        with self._writing:
+            if segment in self._left_out:
+                return
+            if segment.awaits_seal:
+                segment.write_indexes()
+        segment.sync_indexes()
+
+
+class UnsyncedChanges:
+    """What a log has changed and not synced yet, besides the batches at its end. The log's owner calls all of this."""
+
+    def __init__(
+        self,
+        files: Files,
+        open_segments: OpenSegments,
+        leader_epochs: LeaderEpochs,
+        snapshots: ProducerSnapshots,
+        active: Segment,
+        *,
+        are_names_synced: bool,
+        is_parent_synced: bool,
+        is_topic_id_synced: bool,
+    ) -> None:
+        self.rolled_segments: list[Segment] = []
+        """Segments that were rolled since the last flush; their batches may have been synced before."""
+        self.names_changed = not are_names_synced
+        """Whether the directory has got new files."""
+        self.names_removed = False
+        """Whether a truncation has removed files, in whose place others may come."""
+        self.is_parent_synced = is_parent_synced
+        """Whether the directory's own name is on disk."""
+        self._is_topic_id_synced = is_topic_id_synced
+        self._files = files
+        self._open_segments = open_segments
+        self._leader_epochs = leader_epochs
+        self._snapshots = snapshots
+        self._active_at_open = active
+        self._job: FlushJob | None = None
+
+    @property
+    def is_flushing(self) -> bool:
+        return self._job is not None
+
+    def begin_flush(
+        self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
+    ) -> FlushJob:
+        """Make the job that syncs everything below `offset`, given that all below `recovery_point` is synced."""
+        active, epochs = segments[-1], self._leader_epochs
+        first = floor_of(segments, recovery_point)
+        unsynced = [segment for segment in segments[first:] if segment.base_offset < offset]
+        rolled = []
+        if self.rolled_segments:
+            others = set(segments).difference(unsynced)
+            rolled = [segment for segment in self.rolled_segments if segment in others]
+        job = FlushJob(
+            self._files,
+            directory,
+            log_dir,
+            offset,
+            [(segment, segment is not active) for segment in (*rolled, *unsynced)],
+            leader_epochs=encode_leader_epochs(epochs.entries) if epochs.dirty else None,
+            snapshots=self._snapshots.take_unsynced(),
+            sync_removals=self.names_removed,
+            sync_directory=self.names_changed,
+            sync_parent=not self.is_parent_synced,
+            sync_topic_id=not self._is_topic_id_synced,
+        )
+        epochs.dirty = False
+        self.rolled_segments = []
+        self.names_changed = self.names_removed = False
+        self._job = job
+        return job
+
+    def end_flush(self, job: FlushJob, segments: Sequence[Segment]) -> int | None:
+        """Take back a job that has run without an error. Returns the offset below which everything is on disk now; None
+        if the job was discarded meanwhile."""
+        if job is not self._job:
+            return None
+        self._job = None
+        for segment in job.sealed:
+            if segment.awaits_seal:
+                segment.sealed()
+                self._open_segments.use(segment)
+        self.is_parent_synced = self._is_topic_id_synced = True
+        # Segments that were rolled since still await their seal, and until then recovery has to look at them.
+        awaiting = {each for each in self.rolled_segments if each.awaits_seal}
+        return min((job.offset, *(each.base_offset for each in awaiting.intersection(segments))))
+
+    def leave_out(self, segments: Iterable[Segment]) -> None:
+        """Keep the job under way from writing the indexes of these segments."""
+        if self._job is not None:
+            self._job.leave_out(segments)
+
+    def discard_flush(self) -> None:
+        """Forget the job under way, because the log is about to lose some of what the job syncs. The next flush writes
+        again what this one writes."""
+        if self._job is not None:
+            sealed = self._job.sealed
+            self.rolled_segments += sealed
+            self._job.leave_out(sealed)
+            self._job = None
+            self.names_changed = self.names_removed = True
+            self._leader_epochs.dirty = True
+
+    def sync_rest(self, directory: str, segments: Sequence[Segment]) -> None:
+        """Sync what the last flush before a clean stop has left, as there were no batches for it. Indexes and names may
+        have changed since the last batch was synced, and the next start relies on them."""
+        active = segments[-1]
+        for segment in self.rolled_segments:
+            if segment in segments:
+                segment.seal()
+                segment.sync_indexes()
+        self.rolled_segments = []
+        # The other indexes have their files since the segment was made.
+        has_new_file = bool(active.aborted) and not self._files.exists(active.path(TRANSACTION_INDEX))
+        active.seal(sync=True)
+        if not self._is_topic_id_synced:
+            self._files.sync_file(topic_id_path(directory))
+            self._is_topic_id_synced = True
+        if has_new_file or self.names_removed or (self.names_changed and active is not self._active_at_open):
+            self._files.sync_dir(directory)
+            self.names_changed = self.names_removed = False
+        if self._leader_epochs.dirty:
+            data = encode_leader_epochs(self._leader_epochs.entries)
+            self._files.write_atomically(f"{directory}/{LEADER_EPOCH_CHECKPOINT}", data)
+            self._leader_epochs.dirty = False
+
+
+def _sync_batches(segment: Segment) -> None:
+    segment.file().sync()
+
+
+def _unless_gone(step: Callable[[T], None], argument: T) -> None:
+    """Do the step, unless the owner has deleted the file, or the whole log, since it made the job: then there is
+    nothing to sync."""
+    try:
+        step(argument)
+    except FileNotFoundError:
+        return

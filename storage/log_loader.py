@@ -1,0 +1,322 @@
+"""Opening the directory of a log: tidy up what a crash left, load the segments, recover after an unclean stop.
+
+In order: what interrupted operations left is finished or removed (leftovers.py); segments with offsets too far apart
+are split (overflow.py); the rest are segments. After a clean stop only the tail of the last one is looked at. Otherwise
+every segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log
+ends, and what follows is deleted. At last leader epochs and producer state are brought to the log's end.
+
+Works on objects of its own only: one log a task, on any thread. Kafka's counterpart: LogLoader.
+"""
+
+from __future__ import annotations
+
+import logging
+from struct import Struct
+from typing import Final, NamedTuple
+
+from storage.batch_search import end_of_batches
+from storage.files import Files
+from storage.leader_epochs import LeaderEpochs
+from storage.leftovers import segment_files, tidy
+from storage.log_config import LogConfig
+from storage.log_setup import RandRange, draw_jitter_ms
+from storage.offset_index import ENTRY_BYTES, CorruptIndexError
+from storage.open_segments import OpenSegments
+from storage.producer_state import ProducerState
+from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
+from storage.segment import (
+    INDEX,
+    LOG,
+    SUFFIXES,
+    TIME_INDEX,
+    TRANSACTION_INDEX,
+    Segment,
+)
+
+_INDEX_TAIL: Final = Struct(">ii")
+
+logger = logging.getLogger(__name__)
+
+
+class LoadedLog(NamedTuple):
+    segments: list[Segment]
+    log_start_offset: int
+    log_end_offset: int
+    recovery_point: int
+    truncated_bytes: int
+    """How many bytes recovery has cut off the end, whole segments included."""
+
+
+class LogLoader:
+    """Loads one log. `producer_state` and `leader_epochs` come as they were read from disk, and are right
+    afterwards."""
+
+    def __init__(
+        self,
+        files: Files,
+        directory: str,
+        config: LogConfig,
+        open_segments: OpenSegments,
+        producer_state: ProducerState,
+        leader_epochs: LeaderEpochs,
+        *,
+        now_ms: int,
+        clean_shutdown: bool,
+        recovery_point: int,
+        log_start_offset: int,
+        randrange: RandRange | None,
+        is_new: bool,
+    ) -> None:
+        """`is_new` says that there is nothing in the directory yet."""
+        self._files = files
+        self._directory = directory
+        self._config = config
+        self._open_segments = open_segments
+        self._producer_state = producer_state
+        self._leader_epochs = leader_epochs
+        self._now_ms = now_ms
+        self._clean_shutdown = clean_shutdown
+        self._recovery_point = recovery_point
+        self._log_start_offset = log_start_offset
+        self._randrange = randrange
+        self._is_new = is_new
+        self._truncated_bytes = 0
+
+    def load(self) -> LoadedLog:
+        names = [] if self._is_new else tidy(self._files, self._directory)
+        segments = self._load_segments(names)
+        if self._producer_state.snapshots.offsets:
+            self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
+        log_end_offset = self._clean_end(segments) if self._clean_shutdown else None
+        if log_end_offset is None:
+            log_end_offset = self._recover(segments)
+            recovery_point = min(self._recovery_point, log_end_offset)
+        else:
+            recovery_point = log_end_offset
+        if log_end_offset < self._log_start_offset:
+            self._delete_all(segments, log_end_offset)
+        if not segments:
+            log_end_offset = self._log_start_offset
+            recovery_point = min(recovery_point, log_end_offset)
+            segments.append(self._new_segment(log_end_offset))
+        log_start_offset = max(self._log_start_offset, segments[0].base_offset)
+        self._leader_epochs.truncate_from_end(log_end_offset)
+        self._leader_epochs.truncate_from_start(log_start_offset)
+        self._load_producers(segments, log_start_offset, log_end_offset)
+        # A node may load thousands of logs that nobody will use.
+        segments[-1].close_file()
+        return LoadedLog(segments, log_start_offset, log_end_offset, recovery_point, self._truncated_bytes)
+
+    # files
+
+    def _path(self, name: str) -> str:
+        return f"{self._directory}/{name}"
+
+    def _load_segments(self, names: list[str]) -> list[Segment]:
+        found: dict[int, set[str]] = {}
+        for base_offset, suffix in segment_files(names):
+            if suffix in SUFFIXES:
+                found.setdefault(base_offset, set()).add(suffix)
+        segments = []
+        for base_offset, suffixes in sorted(found.items()):
+            if LOG in suffixes:
+                segments.append(self._load_segment(base_offset))
+            else:
+                for suffix in suffixes:
+                    logger.warning("%s: removing %020d%s, which has no segment", self._directory, base_offset, suffix)
+                    self._files.remove(self._path(f"{base_offset:020d}{suffix}"))
+        sealed = segments if self._clean_shutdown else segments[: self._first_to_scan(segments)]
+        for segment in sealed:
+            self._load_indexes(segment, found[segment.base_offset], segments)
+        if sealed and not self._clean_shutdown and sealed[-1].complete_old_indexes():
+            # The indexes of a segment that was rolled are synced a moment after it. A power cut in between may have
+            # left those of an earlier start.
+            logger.warning("%r had old indexes, which are complete now", sealed[-1])
+            sealed[-1].seal(sync=True)
+        return segments
+
+    def _load_segment(self, base_offset: int) -> Segment:
+        size = self._files.file_size(self._path(f"{base_offset:020d}{LOG}"))
+        return self._segment(base_offset, size)
+
+    def _segment(self, base_offset: int, size: int) -> Segment:
+        return Segment(
+            self._files,
+            self._directory,
+            base_offset,
+            size,
+            self._open_segments,
+            index_interval_bytes=self._config.index_interval_bytes,
+            now_ms=self._now_ms,
+            roll_jitter_ms=draw_jitter_ms(self._config, self._randrange),
+        )
+
+    def _new_segment(self, base_offset: int) -> Segment:
+        segment = self._segment(base_offset, 0)
+        segment.create()
+        return segment
+
+    def _load_indexes(self, segment: Segment, suffixes: set[str], segments: list[Segment]) -> None:
+        """Rebuild the indexes that are missing. The others are read when they are needed, except for aborted
+        transactions, which are read now."""
+        if TRANSACTION_INDEX in suffixes:
+            try:
+                segment.load_aborted()
+            except CorruptIndexError as e:
+                logger.warning("rebuilding the index of aborted transactions of %r: %s", segment, e)
+                self._rebuild_aborted(segment, segments)
+                segment.indexes_changed = True
+                segment.seal(sync=True)
+        if segment.size and not {INDEX, TIME_INDEX} <= suffixes:
+            # Sealing writes all of them, so the aborted transactions have to be known by now.
+            logger.warning("%r lacks an index, rebuilding it", segment)
+            segment.rebuild_indexes()
+            segment.seal(sync=True)
+            self._files.sync_dir(self._directory)
+
+    def _rebuild_aborted(self, segment: Segment, segments: list[Segment]) -> None:
+        state = ProducerState(self._files, self._directory)
+        state.snapshots.offsets = [offset for offset in state.snapshots.offsets if offset <= segment.base_offset]
+        state.truncate_and_reload(-1, segment.base_offset, self._now_ms)
+        replay_segments(state, segments, segment.base_offset)
+        segment.aborted = []
+        for batch in segment.batches(0):
+            if batch.has_producer_id:
+                replay_batch(state, batch, segment.aborted)
+
+    def _delete_all(self, segments: list[Segment], log_end_offset: int) -> None:
+        logger.warning(
+            "%s: deleting all segments, they end at %d, before the log start offset %d",
+            self._directory,
+            log_end_offset,
+            self._log_start_offset,
+        )
+        for segment in segments:
+            self._truncated_bytes += segment.size
+            segment.mark_deleted()
+        segments.clear()
+        self._leader_epochs.clear()
+        self._producer_state.truncate_fully_and_start_at(self._log_start_offset)
+
+    # the end of the log
+
+    def _clean_end(self, segments: list[Segment]) -> int | None:
+        """Return the log's end after a clean stop; None if the last segment does not end with a whole batch."""
+        if not segments:
+            return 0
+        last = segments[-1]
+        if last.size == 0:
+            return last.base_offset
+        next_offset, valid_bytes = _end_of(last, self._indexed_position(last))
+        if valid_bytes != last.size:
+            next_offset, valid_bytes = _end_of(last, 0)
+        last.release()
+        if valid_bytes == last.size:
+            return next_offset
+        logger.error("%r ends within a batch after a clean stop, recovering the log", last)
+        return None
+
+    def _indexed_position(self, segment: Segment) -> int:
+        """Return where the batch of the index's last entry begins if that entry makes sense, else 0."""
+        data = self._files.read_bytes(segment.path(INDEX))
+        if not data or len(data) % ENTRY_BYTES:
+            return 0
+        relative_offset, position = _INDEX_TAIL.unpack_from(data, len(data) - ENTRY_BYTES)
+        if not 0 < position < segment.size:
+            return 0
+        header = segment.file().pread(8, position)
+        base_offset = int.from_bytes(header, "big")
+        return position if segment.base_offset <= base_offset <= segment.base_offset + relative_offset else 0
+
+    def _recover(self, segments: list[Segment]) -> int:
+        """Scan the log from the recovery point on. Returns its end."""
+        if not segments:
+            return 0
+        first = self._first_to_scan(segments)
+        self._load_producers(segments[:first], self._log_start_offset, segments[first].base_offset)
+        next_offset = segments[first].base_offset
+        buffer = bytearray(CHUNK_BYTES)
+        for number in range(first, len(segments)):
+            scan = SegmentScan(
+                segments[number],
+                self._producer_state,
+                self._leader_epochs,
+                self._recovery_point,
+                buffer,
+            )
+            next_offset = scan.run()
+            buffer = scan.buffer
+            is_unsealed = segments[number].is_marked_unsealed()
+            if scan.problem is None:
+                following = segments[number + 1].base_offset if number + 1 < len(segments) else None
+                if following is not None or not self._config.is_compacted:
+                    scan.check_gap(following)
+                problem = _seam_problem(next_offset, following, is_unsealed=is_unsealed)
+                if problem is not None:
+                    scan.cut(problem)
+            if scan.problem is not None:
+                self._truncate(segments, number, scan)
+                break
+            if number + 1 < len(segments):
+                if is_unsealed:
+                    segments[number].awaits_seal = True  # Its batches may not be on disk even now.
+                else:
+                    segments[number].seal()
+                self._producer_state.take_snapshot(sync=False)
+        if self._log_start_offset <= next_offset < self._recovery_point:
+            logger.error(
+                "%s ends at %d, before its recovery point %d: synced data is missing",
+                self._directory,
+                next_offset,
+                self._recovery_point,
+            )
+        return next_offset
+
+    def _first_to_scan(self, segments: list[Segment]) -> int:
+        """Return the number of the segment with the recovery point. Those before it are sealed and synced."""
+        following = segments[1:]
+        return sum(segment.base_offset <= self._recovery_point for segment in following)
+
+    def _truncate(self, segments: list[Segment], number: int, scan: SegmentScan) -> None:
+        segment = segments[number]
+        lost_bytes = segment.size - scan.valid_bytes + sum(later.size for later in segments[number + 1 :])
+        logger.warning(
+            "%r: %s at position %d, cutting off %d bytes", segment, scan.problem, scan.valid_bytes, lost_bytes
+        )
+        for later in segments[number + 1 :]:
+            later.mark_deleted()
+            self._producer_state.snapshots.mark_for_deletion(later.base_offset)
+        if number + 1 < len(segments):
+            self._files.sync_dir(self._directory)
+        del segments[number + 1 :]
+        segment.cut_at(scan.valid_bytes)
+        self._truncated_bytes += lost_bytes
+
+    # producers
+
+    def _load_producers(self, segments: list[Segment], log_start_offset: int, end_offset: int) -> None:
+        """Bring the producer state to `end_offset`, from the latest snapshot and the batches behind it."""
+        state = self._producer_state
+        state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
+        if state.map_end_offset < end_offset:
+            replay_segments(state, segments, end_offset)
+        state.take_snapshot(sync=False)
+
+
+def _end_of(segment: Segment, position: int) -> tuple[int, int]:
+    """Return the next offset, and where the last whole batch ends."""
+    return end_of_batches(segment.file(), position, segment.size, segment.base_offset)
+
+
+def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool) -> str | None:
+    """Return why the next segment, which begins at `following`, cannot follow on one that ends before `next_offset`;
+    None if it can.
+
+    After a power cut the name of a new segment may be there without the end of the one before, which was not synced
+    yet. That gap must not stay, because no replica would notice it. Any other gap is what compaction has left.
+    """
+    if following is None or next_offset == following:
+        return None
+    if next_offset > following:
+        return "later records were truncated and have come back"
+    return f"the end is missing, offsets {next_offset} to {following - 1}," if is_unsealed else None

@@ -1,0 +1,148 @@
+"""How a segment that compaction has finished takes the place of others, in steps that a crash may cut anywhere.
+
+    1  *.cleaned -> *.swap      From now on a restart finishes the replacement (leftovers.py).
+    2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
+    3  *.swap    -> final
+
+After each step the names are synced. Only the log's owner renames: it may delete or truncate the log between two steps,
+and no thread that is late must find other files under the old names. What waits for the disk is left to an executor.
+Readers on other threads may still hold the old segments: they keep open files, and where a name is gone they look again
+(readable_log.py).
+
+Kafka's counterpart: LocalLog.replaceSegments.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from protocol.errors import StorageError
+from storage.failures import storage_error
+from storage.offset_index import CorruptIndexError
+from storage.readable_log import floor_of
+from storage.segment import CLEANED, SWAP, Segment
+
+if TYPE_CHECKING:
+    from storage.log import Log
+
+SET_ASIDE_AT_ONCE: Final = 16
+"""How many old segments are renamed in one step, which takes well below a millisecond."""
+
+Wait = Callable[[], None]
+
+
+class SegmentReplacement:
+    """One replacement under way. `begin` makes it."""
+
+    def __init__(self, log: Log, old: Sequence[Segment], new: Segment) -> None:
+        self._log = log
+        self._old = deque(old)
+        self._new = new
+        self._step: Callable[[int], Wait | None] = self._announce
+        self._wait: Wait = _nothing
+
+    @classmethod
+    def begin(cls, log: Log, old: Sequence[Segment], new: Segment) -> SegmentReplacement | None:
+        """Begin to put a segment that `load_cleaned` has returned in the place of others. Returns None, and does
+        nothing, if these are no longer all part of the log."""
+        assert log.replacement is None, log
+        first = floor_of(log.segments, new.base_offset)
+        if log.segments[first : first + len(old)] != list(old) or old[-1] is log.active:
+            return None
+        log.replacement = cls(log, old, new)
+        return log.replacement
+
+    def advance(self, now_ms: int) -> Wait | None:
+        """Take the next step. Returns what an executor has to do before the step after that, and None at the end.
+
+        Raises StorageError; if it is a TransientStorageError, the same step can be tried again.
+        """
+        log = self._log
+        if log.failure is not None:
+            raise log.failure
+        if log.replacement is not self:
+            return None  # Whoever had to have the log to itself has finished this.
+        try:
+            wait = self._step(now_ms)
+        except OSError as e:
+            raise storage_error(log.log_dir, e, f"replacing segments of {log.topic_partition}") from e
+        if wait is None:
+            log.replacement = None
+        else:
+            self._wait = wait
+        return wait
+
+    def finish(self, now_ms: int) -> None:
+        """Take all steps that are left, here and now. An executor may be at what the last step has returned."""
+        wait: Wait | None = self._wait
+        while wait is not None:
+            wait()
+            wait = self.advance(now_ms)
+
+    def moved_to(self, directory: str) -> None:
+        """Go on under a new name of the log's directory."""
+        for segment in (self._new, *self._old):
+            segment.moved_to(directory)
+
+    def _announce(self, _: int) -> Wait:
+        self._new.change_ending(SWAP)
+        self._step = self._take_over
+        return self._sync_names
+
+    def _take_over(self, now_ms: int) -> Wait:
+        log = self._log
+        first = floor_of(log.segments, self._new.base_offset)
+        log.segments = [*log.segments[:first], self._new, *log.segments[first + len(self._old) :]]
+        self._step = self._set_aside
+        return self._set_aside(now_ms)
+
+    def _set_aside(self, now_ms: int) -> Wait:
+        part = list(islice(self._old, SET_ASIDE_AT_ONCE))
+        # What the producers had done before the new segment is the same as before the first old one.
+        self._log.set_aside(part, now_ms, kept_snapshot=self._new.base_offset)
+        for _ in part:
+            self._old.popleft()
+        if self._old:
+            return _nothing
+        self._step = self._settle
+        return self._sync_names
+
+    def _settle(self, _: int) -> Wait:
+        self._new.change_ending("")
+        self._step = _end
+        return self._sync_names
+
+    def _sync_names(self) -> None:
+        log = self._log
+        try:
+            # The log may have been deleted meanwhile.
+            with suppress(FileNotFoundError):
+                log.files.sync_dir(log.directory)
+        except OSError as e:
+            raise StorageError(log.log_dir, f"syncing {log.directory}: {e}") from e
+
+
+def load_cleaned(log: Log, base_offset: int, size: int) -> Segment:
+    """Return the finished segment at `base_offset`, whose files end with .cleaned. This reads them, and belongs on an
+    executor. Raises OSError, or CorruptIndex if they are not what they should be."""
+    segment = log.segment_at(base_offset, size)
+    segment.ending = CLEANED
+    found = segment.file().size()
+    if found != size:
+        raise CorruptIndexError(f"{segment.path()} has {found} bytes instead of {size}")
+    with suppress(FileNotFoundError):
+        segment.load_aborted()
+    segment.max_timestamp_and_offset()
+    return segment
+
+
+def _end(_: int) -> None:
+    return None
+
+
+def _nothing() -> None:
+    pass

@@ -1,0 +1,79 @@
+"""When a node may rely on its metadata: the controller has committed a record since it was asked, and that has come."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from broker.cluster import metadata_freshness
+from broker.cluster.metadata_freshness import MetadataFreshnessCheck
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import EMPTY_IMAGE, ProducerIdsImage
+from broker.metadata.publishers import LoaderManifest
+from protocol.errors import ApiError, ErrorCode
+from tests.support.clock import ManualClock
+
+BLOCK = 1000
+
+
+class World:
+    """A controller that gives blocks, and news of them that come at once, or when they are told."""
+
+    def __init__(self, refusal: ErrorCode | None = None, *, news_come: bool = True) -> None:
+        self.refusal = refusal
+        self.news_come = news_come
+        self.asked = 0
+        self.metadata = MetadataFreshnessCheck(self.new_block, ManualClock())
+
+    async def new_block(self) -> range:
+        self.asked += 1
+        if self.refusal is not None:
+            raise ApiError(self.refusal)
+        block = range((self.asked - 1) * BLOCK, self.asked * BLOCK)
+        if self.news_come:
+            self.hear(block.stop)
+        return block
+
+    def hear(self, next_producer_id: int) -> None:
+        image = replace(EMPTY_IMAGE, producer_ids=ProducerIdsImage(next_producer_id))
+        self.metadata.on_metadata(MetadataDelta(EMPTY_IMAGE), image, LoaderManifest(is_snapshot=False))
+
+
+async def test_a_controller_that_commits_is_believed() -> None:
+    world = World()
+    assert await world.metadata.is_known()
+    assert world.asked == 1
+
+
+@pytest.mark.parametrize("refusal", [ErrorCode.STALE_BROKER_EPOCH, ErrorCode.REQUEST_TIMED_OUT])
+async def test_a_refusal_is_no_proof(refusal: ErrorCode) -> None:
+    assert not await World(refusal).metadata.is_known()
+
+
+async def test_what_has_not_come_in_time_is_not_known(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(metadata_freshness, "TIMEOUT_S", 0.05)
+    world = World(news_come=False)
+    world.hear(BLOCK - 1)
+    assert not await world.metadata.is_known()
+
+
+async def test_it_waits_until_the_news_have_come() -> None:
+    world = World(news_come=False)
+    asking = asyncio.create_task(world.metadata.is_known())
+    while not world.asked:
+        await asyncio.sleep(0)
+    world.hear(BLOCK - 1)
+    await asyncio.sleep(0)
+    assert not asking.done()
+    world.hear(BLOCK)
+    assert await asking
+
+
+async def test_all_share_one_question() -> None:
+    world = World()
+    assert await asyncio.gather(*(world.metadata.is_known() for _ in range(5))) == [True] * 5
+    assert world.asked == 1
+    assert await world.metadata.is_known()
+    assert world.asked == 2

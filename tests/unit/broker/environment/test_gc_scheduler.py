@@ -1,0 +1,113 @@
+"""Old garbage goes, and old objects that are in use are looked at no more than once."""
+
+from __future__ import annotations
+
+import gc
+import sys
+import weakref
+from collections.abc import AsyncIterator
+
+import pytest
+
+from broker.environment import gc_scheduler
+from broker.environment.gc_scheduler import GcScheduler
+from tests.support.waiting import until
+
+
+class Node:
+    """One of two that refer to each other."""
+
+    def __init__(self) -> None:
+        self.other: Node | None = None
+
+
+def ring() -> Node:
+    one, two = Node(), Node()
+    one.other, two.other = two, one
+    return one
+
+
+@pytest.fixture
+async def collection() -> AsyncIterator[GcScheduler]:
+    thresholds = gc.get_threshold()
+    gc.freeze()
+    running = GcScheduler()
+    running.start()
+    yield running
+    gc.callbacks.remove(running._on_collection)
+    gc.unfreeze()
+    gc.set_threshold(*thresholds)
+
+
+@pytest.mark.usefixtures("collection")
+async def test_what_is_old_and_of_no_use_goes() -> None:
+    kept = ring()
+    gc.collect(0)
+    old = weakref.ref(kept)
+    del kept
+    await until(lambda: old() is None)
+
+
+@pytest.mark.usefixtures("collection")
+async def test_many_old_objects_are_looked_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gc_scheduler, "OLD", 1000)
+    before = gc.get_freeze_count()
+    kept = [ring() for _ in range(1000)]
+    gc.collect(0)
+    await until(lambda: gc.get_freeze_count() >= before + 2000)
+    assert len(gc.get_objects(generation=2)) < 1000
+    assert kept
+
+
+async def left_alone(collection: GcScheduler, monkeypatch: pytest.MonkeyPatch) -> weakref.ref[Node]:
+    """Returns garbage that the collector does not look at."""
+    monkeypatch.setattr(gc_scheduler, "OLD", 0)
+    kept, before = ring(), gc.get_freeze_count()
+    frozen = weakref.ref(kept)
+    gc.collect(0)
+    await until(lambda: gc.get_freeze_count() > before)
+    del kept
+    gc.collect()
+    assert frozen() is not None
+    return frozen
+
+
+@pytest.mark.parametrize("name", ["MUCH", "TOO_MUCH"])
+async def test_a_look_at_everything_finds_the_rest_once_memory_has_grown(
+    collection: GcScheduler, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    frozen = await left_alone(collection, monkeypatch)
+    look = collection._look_daily if name == "MUCH" else collection._look_at_old
+    collection._known = 0
+    monkeypatch.setattr(gc_scheduler, name, 2 * gc_scheduler.blocks_in_use())
+    look()
+    assert frozen() is not None
+    monkeypatch.setattr(gc_scheduler, name, 10)
+    look()
+    assert frozen() is None
+
+
+async def test_what_comes_and_goes_is_no_reason_to_look_at_everything(
+    collection: GcScheduler, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    frozen = await left_alone(collection, monkeypatch)
+    monkeypatch.setattr(gc_scheduler, "TOO_MUCH", 10_000)
+    collection._known = gc_scheduler.blocks_in_use()
+    for _ in range(20):
+        some = [[each] for each in range(5_000)]
+        collection._look_at_old()
+        assert gc.get_freeze_count() > len(some)
+        del some
+    assert frozen() is not None
+
+
+def test_no_other_code_runs_while_objects_are_listed() -> None:
+    """Threads change between calls. A second reference then breaks `tuple(generator)` in the other thread."""
+    watched: list[object] = []
+    counts = set()
+    sys.setprofile(lambda *_: counts.add(sys.getrefcount(watched)))
+    try:
+        found = gc_scheduler.count_objects()
+    finally:
+        sys.setprofile(None)
+    assert found > 0 and len(counts) == 1
