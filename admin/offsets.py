@@ -13,10 +13,8 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from admin.quantities import LONG_MAX, parse_duration, parse_timestamp
-from client.any_group import find_group, positions_of
 from client.client import Client
 from client.errors import ClientError
-from client.groups import EMPTY
 from client.offsets import EARLIEST, LATEST, Offsets, offsets_at, offsets_since, within_log
 from protocol.ids import TopicPartition
 
@@ -84,6 +82,8 @@ def resolve_offsets(client: Client, partitions: Collection[TopicPartition], wher
 
 
 def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
+    from client.any_group import positions_of
+
     return {partition: position.offset for partition, position in positions_of(client, group, group_type).items()}
 
 
@@ -91,6 +91,9 @@ def require_empty_group(client: Client, group: str) -> str | None:
     """Returns the type of a group; None if there is none.
 
     Raises ClientError for a group that has members: they would not hear of new offsets, and commit their own."""
+    from client.any_group import find_group
+    from client.groups import EMPTY
+
     found = find_group(client, group)
     if found is None:
         return None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Callable, Sequence
-from importlib import import_module
 from typing import Final, NoReturn, TypeAlias
 
 from client.client import Client
@@ -32,7 +31,7 @@ def add_actions(parser: argparse.ArgumentParser) -> Actions:
 def add_action(
     actions: Actions,
     name: str,
-    run: Run | str,
+    run: Run,
     text: str,
     *,
     aliases: Sequence[str] = (),
@@ -50,7 +49,7 @@ def add_action(
         add_template(parser)
     if asks:
         add_yes(parser)
-    parser.set_defaults(run=later(run) if isinstance(run, str) else run, parser=parser)
+    parser.set_defaults(run=run, action=name, parser=parser)
     return parser
 
 
@@ -58,16 +57,6 @@ def misused(options: argparse.Namespace, problem: str) -> NoReturn:
     """Ends the process as argparse does where a command line makes no sense."""
     parser: argparse.ArgumentParser = options.parser
     parser.error(problem)
-
-
-def later(module: str) -> Run:
-    """Returns the function `run` of a module, which is imported when it is called."""
-
-    def run(options: argparse.Namespace) -> int:
-        code: int = import_module(module).run(options)
-        return code
-
-    return run
 
 
 def add_names(

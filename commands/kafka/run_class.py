@@ -6,12 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from importlib import import_module
 from typing import Final
 
 from client.escaping import escape
 from commands.examples import examples_text
-from commands.kafka.names import MODULES
+from commands.kafka.names import import_tool
 from commands.kafka.options import UsageError
 
 COMMANDS: Final = {
@@ -41,5 +40,5 @@ def run(arguments: Sequence[str]) -> int:
     command = COMMANDS.get(name.rpartition(".")[2])
     if command is None:
         raise UsageError(f"kafka-run-class {escape(name)}: there is no Java here; served are {', '.join(COMMANDS)}")
-    code: int = import_module(MODULES[command]).run(rest)
+    code: int = import_tool(command).run(rest)
     return code

@@ -27,7 +27,7 @@ def confirm(question: str, is_agreed: bool) -> None:
         raise Unconfirmed("Nothing was done.")
 
 
-def subject(names: Sequence[str], kind: str) -> str:
+def describe_names(names: Sequence[str], kind: str) -> str:
     """Returns what a question is about: `topic a`, or `7 topics (a, b, c, d, e and 2 more)`."""
     if len(names) == 1:
         return f"{kind} {names[0]}"

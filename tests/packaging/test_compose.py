@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 import yaml
 
-from commands.kafka.names import MODULES
+from commands.kafka.names import TOOL_NAMES
 from config.properties import load_node_config
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -169,7 +169,7 @@ def test_the_image_runs_without_privileges() -> None:
 def test_every_command_of_kafka_is_there_under_its_name() -> None:
     script = (ROOT / "docker/files/opt/barnabas/docker/link-commands.sh").read_text()
     [linked] = re.findall("^commands='([^']*)'$", script, re.MULTILINE)
-    assert set(MODULES) <= set(linked.split())
+    assert set(TOOL_NAMES) <= set(linked.split())
 
 
 def entrypoint(*arguments: str, **environ: str) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from commands.kafka.names import MODULES
+from commands.kafka.names import TOOL_NAMES
 from tests.conformance.test_config_tool import COMMANDS
 from tests.support.kafka_tools import BACKGROUND, KafkaTools, Printed
 from tests.support.node import ROOT
@@ -18,7 +18,7 @@ from tests.tools.running import ROWS, Row, Target
 DEADLINE_S: Final = 120
 CONFIGS: Final = Tool("kafka-configs", "org.apache.kafka.tools.ConfigCommand")
 CONFIG_ROWS: Final = tuple(Row(CONFIGS, f"$B {line.replace('tool.t', 'transactions')}") for line in COMMANDS)
-NAMES: Final = {tool.main: tool.name for tool in (*TOOLS, CONFIGS) if tool.name in MODULES}
+NAMES: Final = {tool.main: tool.name for tool in (*TOOLS, CONFIGS) if tool.name in TOOL_NAMES}
 NOT_SERVED: Final = ("OffsetsMessageFormatter",)
 COMPARED_ELSEWHERE: Final = ("kafka-acls", "kafka-dump-log")
 # What a consumer commits by itself depends on when it is asked.
@@ -26,7 +26,7 @@ AT_REST: Final = " --consumer-property enable.auto.commit=false"
 COMMAND_ROWS: Final = tuple(
     row._replace(command=row.command + AT_REST) if row.command.startswith(BACKGROUND) else row
     for row in (*ROWS, *CONFIG_ROWS)
-    if row.tool.name in MODULES
+    if row.tool.name in TOOL_NAMES
     and row.tool.name not in COMPARED_ELSEWHERE
     and not any(word in row.command for word in NOT_SERVED)
 )

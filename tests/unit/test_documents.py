@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from commands.clusters import COMMANDS
-from commands.kafka.names import MODULES as KAFKAS
+from commands.kafka.names import TOOL_NAMES as KAFKAS
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = re.compile(r"^\| `(\w+)` \| .+\.\ \|$", re.MULTILINE)

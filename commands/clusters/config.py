@@ -1,0 +1,130 @@
+"""`barnabas config`: settings of topics, brokers, the whole cluster, groups and client metrics."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from admin.name_matching import is_pattern, match_names, unknown_name_error
+from admin.settings import config_error_hints, known_keys
+from client.client import Client
+from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
+from client.exits import OK
+from commands.clusters.arguments import add_action, add_actions, add_names, client_of, shape_for
+from commands.clusters.attempts import Attempts
+from commands.clusters.names import names_in
+from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
+from commands.terminal.rows import Column, Row, show
+
+KINDS: Final = {
+    "topic": ("TOPIC", "a topic, or a pattern such as 'order*'"),
+    "broker": ("ID", "the id of a broker; '*' for each"),
+    "cluster": ("", ""),
+    "group": ("GROUP", "a group"),
+    "client-metrics": ("NAME", "a subscription to metrics of clients"),
+}
+"""What has settings: how its name is called, and which can be given. The cluster's are those of all brokers."""
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+    for verb, text in (("get", "show settings of"), ("set", "change settings of"), ("unset", "reset settings of")):
+        verb_parser = actions.add_parser(verb, help=f"{text} a topic, a broker, the cluster, ...")
+        kinds = verb_parser.add_subparsers(title="whose settings", metavar="KIND", required=True)
+        for kind, (metavar, help_text) in KINDS.items():
+            whose = "all brokers" if kind == "cluster" else f"a {kind}" if metavar != "NAME" else "client metrics"
+            run = _run_get if verb == "get" else _run_change
+            each = add_action(kinds, kind, run, f"{text} {whose}")
+            each.set_defaults(kind=kind, name="", settings=[], keys=[])
+            if metavar:
+                add_names(each, kind, help_text, name="name", metavar=metavar)
+            if verb == "get":
+                each.add_argument(
+                    "keys", metavar="KEY", nargs="*", help="a setting; all that were changed unless given"
+                )
+                each.add_argument("-a", "--all", action="store_true", help="also settings that have their defaults")
+            elif verb == "set":
+                each.add_argument("settings", metavar="KEY=VALUE", nargs="+", type=key_value, help="the new value")
+            else:
+                each.add_argument("keys", metavar="KEY", nargs="+", help="which")
+            if verb != "get":
+                each.add_argument("--any-key", action="store_true", help="also a key that Apache Kafka does not have")
+
+
+def _run_get(options: argparse.Namespace) -> int:
+    columns = ENTRY_COLUMNS if options.kind == "cluster" else (Column("name", options.kind), *ENTRY_COLUMNS)
+    with client_of(options) as client:
+        show(_rows(client, options), columns, shape_for(options))
+    return OK
+
+
+def _rows(client: Client, options: argparse.Namespace) -> Iterator[Row]:
+    for resource in _resolve_resources(client, options.kind, options.name):
+        with config_error_hints(options.kind, {}):
+            entries = describe_configs(client, [resource])[resource]
+        for row in entry_rows(_select_entries(entries, options)):
+            yield {"kind": options.kind, "name": resource.name, **row}
+
+
+def _select_entries(entries: list[Entry], options: argparse.Namespace) -> list[Entry]:
+    if not options.keys:
+        unset = (DEFAULT, STATIC) if options.kind == "group" else (DEFAULT,)
+        return [each for each in entries if options.all or each.config_source not in unset]
+    by_key = {each.name: each for each in entries}
+    known = by_key.keys() | known_keys(options.kind)
+    for key in options.keys:
+        if key not in known:
+            raise unknown_name_error(key, known, f"setting of a {options.kind}")
+    return [by_key[key] for key in options.keys if key in by_key]
+
+
+_OF_LISTENER: Final = "listener.name."
+
+
+def _run_change(options: argparse.Namespace) -> int:
+    settings = dict(options.settings)
+    removed = options.keys
+    keys = [*settings, *removed]
+    if not options.any_key:
+        _check_keys(options.kind, keys)
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        for resource in _resolve_resources(client, options.kind, options.name):
+            with attempts.attempt(resource.name or options.kind):
+                with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
+                    alter_configs(client, resource, settings, removed)
+                result = "set" if settings else "unset"
+                rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
+    named = () if options.kind == "cluster" else (Column("name", options.kind),)
+    show(rows, (*named, Column("key", "setting"), Column("result")), shape_for(options))
+    return attempts.code
+
+
+def _check_keys(kind: str, keys: Iterable[str]) -> None:
+    """Raises Unknown for a key that no Apache Kafka has. Clusters take any key for brokers, since it may be that of a
+    plug-in, and remove any."""
+    known = known_keys(kind)
+    for key in keys:
+        plain = key.split(".", 3)[-1] if key.startswith(_OF_LISTENER) else key
+        if plain not in known:
+            raise unknown_name_error(key, known, f"setting of a {kind}")
+
+
+CLIENT_METRICS: Final = 16
+GROUP: Final = 32
+_TYPES: Final = {
+    "topic": TOPIC,
+    "broker": BROKER,
+    "cluster": BROKER,
+    "group": GROUP,
+    "client-metrics": CLIENT_METRICS,
+}
+
+
+def _resolve_resources(client: Client, kind: str, name: str) -> list[Resource]:
+    """Returns what the name or the pattern stands for. Groups and subscriptions need not exist to have settings."""
+    if kind == "cluster" or (kind in ("group", "client-metrics") and not is_pattern(name)):
+        return [Resource(_TYPES[kind], name)]
+    return [Resource(_TYPES[kind], each) for each in match_names([name], names_in(client, kind), kind)]

@@ -1,0 +1,362 @@
+"""`barnabas group`: groups of all types and their offsets."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from admin.name_matching import UnknownNameError, match_names
+from admin.offsets import HELP, offsets_of_group, parse_offset_spec, require_empty_group, resolve_offsets
+from admin.quantities import pluralize
+from client.client import Client
+from client.errors import ClientError, check
+from client.exits import OK
+from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, delete_offsets, list_all_groups
+from client.offsets import Offsets, within_log
+from commands.clusters.arguments import add_action, add_actions, client_of, shape_for
+from commands.clusters.attempts import Attempts
+from commands.clusters.partitions import partitions_in
+from commands.offset_file import offsets_for, read_offsets
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, Row, Shape, show, show_things
+from protocol.ids import TopicPartition
+
+_NAMES = "a name, or a pattern such as 'order*'"
+_OF_TOPICS = "only in this topic, or in some of its partitions as TOPIC:0,1 (repeatable)"
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+
+    listing = add_action(actions, "list", _run_list, "list consumer, share and streams groups")
+    listing.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES}; all unless given")
+    listing.add_argument(
+        "--state", metavar="STATE", action="append", default=[], help="only in this state (repeatable)"
+    )
+    listing.add_argument(
+        "--type",
+        choices=("classic", "consumer", "share", "streams"),
+        action="append",
+        default=[],
+        help="only of this type (repeatable)",
+    )
+    listing.add_argument("--all", action="store_true", help="with groups that read no topics, such as Kafka Connect's")
+
+    describe = add_action(
+        actions,
+        "describe",
+        _run_describe,
+        "show offsets, lag and members of groups",
+    )
+    describe.add_argument("names", metavar="GROUP", nargs="+", help=_NAMES)
+
+    seek = add_action(actions, "seek", _run_seek, "set the offsets of a group", aliases=["reset"], asks=True)
+    seek.add_argument("name", metavar="GROUP", help="a group without members, or a new one")
+    where = seek.add_mutually_exclusive_group(required=True)
+    where.add_argument("--to", type=parse_offset_spec, metavar="PLACE", help=HELP)
+    where.add_argument("--by", type=int, metavar="N", help="so many records later, or with -N earlier")
+    where.add_argument(
+        "--from-file", metavar="FILE", help="the offsets in a file, as `export` or Kafka's tools write it"
+    )
+    seek.add_argument("-t", "--topic", dest="topics", metavar="TOPIC", action="append", default=[], help=_OF_TOPICS)
+    _add_change_options(seek)
+
+    delete = add_action(actions, "delete", _run_delete, "delete groups with their offsets", asks=True)
+    delete.add_argument("names", metavar="GROUP", nargs="+", help=_NAMES)
+
+    forget = add_action(
+        actions, "delete-offsets", _run_delete_offsets, "delete the offsets of a group in topics", asks=True
+    )
+    forget.add_argument("name", metavar="GROUP", help="the group")
+    forget.add_argument(
+        "-t", "--topic", dest="topics", metavar="TOPIC", action="append", required=True, help=_OF_TOPICS
+    )
+
+    export = add_action(actions, "export", _run_export, "print the offsets of groups, for `import`")
+    export.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES}; all unless given")
+
+    importing = add_action(actions, "import", _run_import, "set offsets of groups from a file", asks=True)
+    importing.add_argument("file", metavar="FILE", help="a file with the output of `export`")
+    importing.add_argument("names", metavar="GROUP", nargs="*", help="only these groups; all in the file unless given")
+    importing.add_argument("--as", dest="other", metavar="GROUP", help="set them for this group instead")
+    _add_change_options(importing)
+
+
+def _add_change_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--share", action="store_true", help="a group that does not exist yet becomes a share group")
+    parser.add_argument("--dry-run", action="store_true", help="only show the new offsets")
+
+
+def _run_list(options: argparse.Namespace) -> int:
+    wanted = {state.lower() for state in options.state}
+    with client_of(options) as client:
+        groups = _find_groups(client, options.names, with_others=options.all)
+    rows = (
+        {"group": name, "state": group.state, "type": group.type}
+        for name, group in groups.items()
+        if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
+    )
+    show(rows, (Column("group"), Column("state"), Column("type")), shape_for(options))
+    return OK
+
+
+def _lag_text(row: Row) -> str:
+    """Returns the sum for a table, which has to say where it lacks something."""
+    if row["lag_is_whole"]:
+        return str(row["lag"])
+    partitions = row["partitions"]
+    assert isinstance(partitions, list)
+    unknown = sum(each["lag"] is None for each in partitions)
+    return f"at least {row['lag']}; not known in {pluralize(unknown, 'partition')}"
+
+
+_GROUP = (Column("group"), Column("state"), Column("assignor"), Column("coordinator"))
+_FACTS = (*_GROUP, Column("lag", of_row=_lag_text))
+_TYPE = Column("type")
+_MEMBER = (Column("member"), Column("instance"), Column("client"), Column("host"))
+_COUNT = Column("partitions", is_number=True)
+_LAG = (Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset", "end_offset", "lag")))
+_PARTITIONS = (*_LAG, Column("member"))
+_TASKS = ("active", "standby", "warmup")
+_TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Column]]] = {
+    None: (_FACTS, (*_MEMBER, Column("protocol"), _COUNT), _PARTITIONS),
+    CLASSIC: ((*_GROUP, _TYPE, Column("protocol")), _MEMBER, ()),
+    SHARE: ((*_FACTS, _TYPE), (_MEMBER[0], *_MEMBER[2:], _COUNT), (*_LAG, Column("members", is_number=True))),
+    STREAMS: (
+        (*_FACTS, _TYPE, Column("topology_epoch"), Column("missing_topics")),
+        (*_MEMBER, *(Column(f"{role}_tasks") for role in _TASKS)),
+        _PARTITIONS,
+    ),
+}
+"""The columns of facts, members and partitions, by the `type` of a row. Rows of consumer groups have none."""
+
+
+def _run_describe(options: argparse.Namespace) -> int:
+    form = shape_for(options)
+    with client_of(options) as client:
+        for index, name in enumerate(_find_groups(client, options.names)):
+            row = _group_row(client, name)
+            facts, members, partitions = _TABLES[row.get("type")]
+            if index and form is Shape.TABLE:
+                print()
+            show_things([row], facts, {"members": members, "partitions": partitions}, form)
+    return OK
+
+
+def _group_row(client: Client, name: str) -> Row:
+    from client.any_group import find_group
+    from client.lag import describe_full_lag
+
+    group = find_group(client, name)
+    if group is None:
+        raise UnknownNameError(f"There is no group {name} any more")
+    reach = describe_full_lag(client, group)
+    return {
+        "group": name,
+        "state": group.state,
+        "assignor": group.assignor or None,
+        "coordinator": f"{group.coordinator.id} ({group.coordinator.address})",
+        "lag": sum(each.lag or 0 for each in reach),
+        "lag_is_whole": all(each.lag is not None for each in reach),
+        **_type_fields(group),
+        "members": [_member_row(member) for member in group.members],
+        "partitions": [
+            {
+                **each.partition._asdict(),
+                "offset": None if each.position is None else each.position.offset,
+                "end_offset": each.end,
+                "lag": each.lag,
+                "member": None if each.member is None else each.member.id,
+                **({"members": len(each.sharers)} if group.type == SHARE else {}),
+            }
+            for each in sorted(reach, key=lambda each: each.partition)
+        ],
+    }
+
+
+def _type_fields(group: Group) -> Row:
+    if group.other_protocol is not None:
+        return {"type": CLASSIC, "protocol": group.other_protocol}
+    if (topology := group.topology) is not None:
+        missing = topology.missing([*topology.sources, *topology.internal])
+        return {"type": STREAMS, "topology_epoch": topology.epoch, "missing_topics": missing}
+    return {"type": SHARE} if group.type == SHARE else {}
+
+
+def _member_row(member: Member) -> Row:
+    row: dict[str, object] = {
+        "member": member.id,
+        "instance": member.instance_id,
+        "client": member.client_id,
+        "host": member.host,
+        "protocol": member.protocol,
+        "partitions": len(member.assignment),
+    }
+    if member.worker is not None:
+        row["process"] = member.worker.process_id
+        row |= {f"{role}_tasks": list(map(str, tasks)) for role, tasks in zip(_TASKS, member.worker.tasks, strict=True)}
+    return row
+
+
+def _run_seek(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        new_types = {options.name: SHARE if options.share else CLASSIC}
+        return _change_offsets(client, new_types, lambda _, now: _plan_seek(client, now, options), options)
+
+
+def _plan_seek(client: Client, positions: Offsets, options: argparse.Namespace) -> Offsets:
+    chosen = partitions_in(client, options.topics)
+    if options.from_file is not None:
+        plan = offsets_for(read_offsets(options.from_file), options.name)
+        return within_log(client, {each: plan[each] for each in plan if not options.topics or each in chosen})
+    if not positions and not chosen:
+        raise ClientError(f"Group {options.name} has no offsets: name topics with --topic")
+    partitions = chosen or sorted(positions)
+    if options.to is not None:
+        return resolve_offsets(client, partitions, options.to)
+    without = [str(each) for each in partitions if each not in positions]
+    if without:
+        raise ClientError(f"Group {options.name} has no offset in {', '.join(without)} from which to count")
+    return within_log(client, {each: positions[each] + options.by for each in partitions})
+
+
+def _run_delete(options: argparse.Namespace) -> int:
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        names = list(_find_groups(client, options.names))
+        confirm(f"Delete {describe_names(names, 'group')} with all offsets?", options.yes)
+        for name in names:
+            with attempts.attempt(name):
+                delete_group(client, name)
+                rows.append({"group": name, "result": "deleted"})
+    show(rows, (Column("group"), Column("result")), shape_for(options))
+    return attempts.code
+
+
+_DELETED_COLUMNS = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("offset", is_number=True),
+    Column("result"),
+)
+
+
+def _run_delete_offsets(options: argparse.Namespace) -> int:
+    from client.any_group import positions_of
+
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        (group,) = _find_groups(client, [options.name]).values()
+        positions = positions_of(client, group.id, group.type)
+        partitions = [each for each in partitions_in(client, options.topics) if each in positions]
+        if not partitions:
+            raise ClientError(f"Group {group.id} has no offsets there")
+        topics = {each.topic for each in partitions}
+        if group.type == SHARE and len(partitions) < sum(each.topic in topics for each in positions):
+            raise ClientError(f"Group {group.id} is a share group, which forgets only whole topics: name no partitions")
+        confirm(f"Delete the offsets of group {group.id} in {', '.join(map(str, partitions))}?", options.yes)
+        for partition, code in _delete_offsets(client, group, partitions).items():
+            with attempts.attempt(str(partition)):
+                check(code, operation="read", topic=partition.topic)
+                rows.append({**partition._asdict(), "offset": positions[partition].offset, "result": "deleted"})
+    show(rows, _DELETED_COLUMNS, shape_for(options))
+    return attempts.code
+
+
+def _delete_offsets(client: Client, group: Listing, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
+    from client.share_groups import delete_start_offsets
+
+    if group.type != SHARE:
+        return delete_offsets(client, group.id, partitions)
+    codes = delete_start_offsets(client, group.id, {each.topic for each in partitions})
+    return {each: codes[each.topic] for each in partitions if each.topic in codes}
+
+
+_EXPORT_COLUMNS = (Column("group"), Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset")))
+
+
+def _run_export(options: argparse.Namespace) -> int:
+    from client.any_group import positions_of
+
+    with client_of(options) as client:
+        rows = (
+            {"group": name, **partition._asdict(), "offset": position.offset}
+            | ({"type": SHARE} if group.type == SHARE else {})  # `import` must create a group of that type.
+            for name, group in _find_groups(client, options.names).items()
+            for partition, position in sorted(positions_of(client, name, group.type).items())
+        )
+        show(rows, _EXPORT_COLUMNS, shape_for(options))
+    return OK
+
+
+def _run_import(options: argparse.Namespace) -> int:
+    entries = read_offsets(options.file)
+    named = list(dict.fromkeys(each.group for each in entries if each.group is not None))
+    groups = match_names(options.names, named, "group") if named else [options.other]
+    if groups == [None]:
+        raise ClientError(f"{options.file} names no group: name it with --as")
+    if options.other is not None and len(groups) != 1:
+        raise ClientError(f"{options.file} has offsets of {len(groups)} groups: name the ones for {options.other}")
+
+    def plan(group: str, _: Offsets) -> Offsets:
+        return within_log(client, offsets_for(entries, groups[0] if options.other is not None else group))
+
+    shared = {each.group for each in entries if each.type == SHARE}
+    new_types = {options.other or each: SHARE if options.share or each in shared else CLASSIC for each in groups}
+    with client_of(options) as client:
+        return _change_offsets(client, new_types, plan, options)
+
+
+_CHANGE_COLUMNS = (
+    Column("group"),
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("offset", "offset now", is_number=True),
+    Column("new_offset", is_number=True),
+    Column("change", is_number=True),
+)
+
+
+def _change_offsets(
+    client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
+) -> int:
+    """Shows the offsets that `plan` makes of each group's present ones, asks, and sets them. --dry-run ends before the
+    question. `new_types` has the groups, each with the type that it gets if it does not exist yet."""
+    from client.any_group import set_positions
+
+    types = {group: require_empty_group(client, group) or new_type for group, new_type in new_types.items()}
+    for group, group_type in types.items():
+        if options.share and group_type != SHARE:
+            raise ClientError(f"Group {group} is a {group_type} group, and cannot become a share group")
+    now = {group: offsets_of_group(client, group, group_type) for group, group_type in types.items()}
+    plans = {group: plan(group, now[group]) for group in types}
+    show(
+        (row for group in types for row in _change_rows(group, now[group], plans[group])),
+        _CHANGE_COLUMNS,
+        shape_for(options),
+    )
+    if not any(plans.values()):
+        raise ClientError("There are no offsets to set")
+    if options.dry_run:
+        return OK
+    confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)
+    for group, offsets in plans.items():
+        set_positions(client, group, types[group], offsets)
+    return OK
+
+
+def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
+    for partition, new in sorted(offsets.items()):
+        old = now.get(partition)
+        change = None if old is None else new - old
+        yield {"group": group, **partition._asdict(), "offset": old, "new_offset": new, "change": change}
+
+
+def _find_groups(client: Client, names: Sequence[str], *, with_others: bool = False) -> dict[str, Listing]:
+    """Returns the groups that names and patterns stand for; without any, all.
+
+    A group that reads no topics must be named in full, unless `with_others` says otherwise."""
+    groups = {each.id: each for each in list_all_groups(client) if each.reads_topics or with_others or each.id in names}
+    return {name: groups[name] for name in match_names(names, groups, "group")}

@@ -1,0 +1,360 @@
+"""`barnabas topic`: topics and their partitions."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Collection, Iterator, Sequence
+
+from admin.name_matching import is_pattern, match_names
+from admin.quantities import count_text, parse_timestamp, pluralize, size_text
+from admin.settings import config_error_hints
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.exits import OK
+from client.topics import (
+    CLUSTER_DEFAULT,
+    INTERNAL,
+    NewTopic,
+    Partition,
+    Topic,
+    add_partitions,
+    all_topics,
+    create_topic,
+    delete_topics,
+    describe_topics,
+    topic_names,
+)
+from commands.clusters.arguments import add_action, add_actions, add_names, client_of, misused, shape_for
+from commands.clusters.attempts import Attempts
+from commands.clusters.settings import ENTRY_COLUMNS, add_settings, entry_rows
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, Row, show, show_things
+from protocol.errors import ErrorCode
+from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
+
+_NAMES = "a name, or a pattern such as 'order*'"
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+
+    listing = add_action(actions, "list", _run_list, "list topics")
+    add_names(listing, "topic", f"{_NAMES}; all unless given", count="*")
+    listing.add_argument("--internal", action="store_true", help="with Kafka's own topics")
+
+    describe = add_action(actions, "describe", _run_describe, "show topics with their partitions and settings")
+    add_names(describe, "topic", f"{_NAMES}; all unless given", count="*")
+
+    create = add_action(actions, "create", _run_create, "create topics")
+    add_names(create, "topic", "the name of a new topic", count="+")
+    create.add_argument(
+        "-p", "--partitions", type=int, metavar="N", help="the number of partitions; else the cluster's default"
+    )
+    create.add_argument(
+        "-r", "--replicas", type=int, metavar="N", help="the replicas of each; else the cluster's default"
+    )
+    add_settings(create)
+    create.add_argument("--if-not-exists", action="store_true", help="it is no error if the topic exists")
+
+    alter = add_action(actions, "alter", _run_alter, "change settings of topics, or give them more partitions")
+    add_names(alter, "topic", _NAMES, count="+")
+    add_settings(alter)
+    alter.add_argument("--unset", metavar="KEY", action="append", default=[], help="reset to the default")
+    alter.add_argument("-p", "--partitions", type=int, metavar="N", help="the new number of partitions")
+
+    delete = add_action(actions, "delete", _run_delete, "delete topics with all their records", asks=True)
+    add_names(delete, "topic", _NAMES, count="+")
+    delete.add_argument("--if-exists", action="store_true", help="it is no error if there is no such topic")
+
+    trim = add_action(
+        actions,
+        "trim",
+        _run_trim,
+        "delete the oldest records of topics",
+        aliases=["delete-records"],
+        asks=True,
+    )
+    add_names(trim, "topic", _NAMES, count="+")
+    trim.add_argument(
+        "--before",
+        required=True,
+        metavar="OFFSET|TIME",
+        help="delete records before an offset, before a time (2026-01-31T09:30, or 7d for a week ago), or 'end' "
+        "for all",
+    )
+    trim.add_argument(
+        "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
+    )
+
+
+_LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("replicas", is_number=True))
+
+
+def _run_list(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        topics = {topic.name: topic for topic in all_topics(client)}
+    names = [name for name in topics if options.internal or name not in INTERNAL]
+    if options.names:
+        names = match_names(options.names, topics, "topic", with_internal=options.internal)
+    rows = (
+        {
+            "topic": name,
+            "partitions": len(topics[name].partitions),
+            "replicas": max((len(partition.replicas) for partition in topics[name].partitions), default=0),
+        }
+        for name in names
+    )
+    show(rows, _LIST_COLUMNS, shape_for(options))
+    return OK
+
+
+_FACTS = (
+    Column("topic"),
+    Column("id"),
+    Column("records", text=count_text),
+    Column("bytes", "size", text=size_text),
+)
+_PARTITIONS = (
+    Column("partition", is_number=True),
+    Column("leader", is_number=True),
+    Column("replicas"),
+    Column("isr", "in sync"),
+    Column("start_offset", is_number=True),
+    Column("end_offset", is_number=True),
+    Column("bytes", "size", is_number=True, text=size_text),
+)
+
+
+def _run_describe(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        topics = describe_topics(client, _find_topics(client, options.names))
+        show_things(
+            _topic_rows(client, topics),
+            _FACTS,
+            {"settings": ENTRY_COLUMNS, "partitions": _PARTITIONS},
+            shape_for(options),
+        )
+    return OK
+
+
+def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
+    from client.configs import DEFAULT, TOPIC, Resource, describe_configs
+    from client.log_dirs import leader_sizes
+    from client.offsets import EARLIEST, LATEST, list_offsets
+
+    partitions = [TopicPartition(topic.name, each.number) for topic in topics for each in topic.partitions]
+    first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
+    end = list_offsets(client, dict.fromkeys(partitions, LATEST))
+    sizes = leader_sizes(
+        client, {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
+    )
+    configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
+
+    def partition_row(topic: str, each: Partition) -> Row:
+        key = TopicPartition(topic, each.number)
+        return {
+            "partition": each.number,
+            "leader": each.leader,
+            "replicas": each.replicas,
+            "isr": each.isr,
+            "start_offset": first[key].offset if key in first else None,
+            "end_offset": end[key].offset if key in end else None,
+            "bytes": sizes.get(key),
+        }
+
+    for topic in topics:
+        keys = [TopicPartition(topic.name, each.number) for each in topic.partitions]
+        own = [entry for entry in configs[Resource(TOPIC, topic.name)] if entry.config_source != DEFAULT]
+        yield {
+            "topic": topic.name,
+            "id": None if topic.id == ZERO_UUID else uuid_to_string(topic.id),
+            "records": sum(end[key].offset - first[key].offset for key in keys if key in first and key in end),
+            "bytes": sum(sizes.get(key, 0) for key in keys),
+            "settings": entry_rows(own),
+            "partitions": [partition_row(topic.name, each) for each in topic.partitions],
+        }
+
+
+def _run_create(options: argparse.Namespace) -> int:
+    partitions = CLUSTER_DEFAULT if options.partitions is None else options.partitions
+    replicas = CLUSTER_DEFAULT if options.replicas is None else options.replicas
+    for name, count in (("--partitions", options.partitions), ("--replicas", options.replicas)):
+        if count is not None and count < 1:
+            misused(options, f"{name} {count}: it must be at least 1")
+    settings = dict(options.settings)
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        for name in dict.fromkeys(options.names):
+            with attempts.attempt(name):
+                is_new = True
+                try:
+                    with config_error_hints("topic", settings):
+                        create_topic(client, NewTopic(name, partitions, replicas, configs=settings))
+                except RefusedError as error:
+                    if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
+                        raise
+                    is_new = False
+                rows.append({"topic": name, "result": "created" if is_new else "exists already"})
+    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    return attempts.code
+
+
+def _run_alter(options: argparse.Namespace) -> int:
+    from client.configs import TOPIC, Resource, alter_configs
+
+    settings = dict(options.settings)
+    if not (settings or options.unset or options.partitions is not None):
+        misused(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        for name in _find_topics(client, options.names):
+            with attempts.attempt(name):
+                if settings or options.unset:
+                    with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
+                        alter_configs(client, Resource(TOPIC, name), settings, options.unset)
+                if options.partitions is not None:
+                    add_partitions(client, {name: options.partitions})
+                rows.append({"topic": name, "result": "changed"})
+    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    return attempts.code
+
+
+def _run_delete(options: argparse.Namespace) -> int:
+    attempts = Attempts()
+    rows: list[Row] = []
+    with client_of(options) as client:
+        names = _find_topics(client, options.names, if_exists=options.if_exists)
+        if names and not options.yes:
+            confirm(
+                f"Delete {describe_names(names, 'topic')} with {_record_count_text(client, names)}?", is_agreed=False
+            )
+        for name in names:
+            with attempts.attempt(name):
+                delete_topics(client, [name])
+                rows.append({"topic": name, "result": "deleted"})
+    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    return attempts.code
+
+
+def _record_count_text(client: Client, names: Sequence[str]) -> str:
+    """Returns how many records topics have. Compaction leaves fewer than their offsets tell."""
+    from client.offsets import EARLIEST, LATEST, leaders, list_offsets
+
+    partitions = leaders(client, names)
+    first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
+    end = list_offsets(client, dict.fromkeys(partitions, LATEST))
+    count = sum(end[each].offset - first[each].offset for each in end if each in first)
+    unknown = len(partitions) - len(end)
+    more = f", and those of {pluralize(unknown, 'partition')} without a leader" if unknown else ""
+    return f"{pluralize(count, 'record')}{more}"
+
+
+END = "end"
+_TRIM_COLUMNS = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("deleted", "records deleted", is_number=True),
+    Column("start_offset", is_number=True),
+)
+
+
+def _run_trim(options: argparse.Namespace) -> int:
+    from admin.offsets import CANNOT_TRIM_COMPACTED
+    from client.offsets import EARLIEST, LATEST, list_offsets
+    from client.records import delete_records
+
+    before = _parse_before(options)
+    attempts = Attempts()
+    with client_of(options) as client:
+        names = _find_topics(client, options.names)
+        partitions = _partitions_to_trim(client, names, options.partition)
+        first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
+        ends = list_offsets(client, dict.fromkeys(partitions, LATEST))
+        leaderless = sorted(set(partitions) - set(ends))
+        if leaderless:
+            raise ClientError(
+                f"{describe_names(list(map(str, leaderless)), 'partition')} without a leader: nothing was deleted"
+            )
+        targets = _new_start_offsets(client, before, {partition: end.offset for partition, end in ends.items()})
+        wanted = {each: offset for each, offset in targets.items() if offset > first[each].offset}
+        count = sum(offset - first[each].offset for each, offset in wanted.items())
+        if wanted:
+            confirm(f"Delete {pluralize(count, 'record')} of {describe_names(names, 'topic')}?", options.yes)
+        begins, refused = delete_records(client, wanted) if wanted else ({}, {})
+    for partition, error in refused.items():
+        is_compacted = error.code == ErrorCode.POLICY_VIOLATION
+        attempts.fail(str(partition), RefusedError(error.code, CANNOT_TRIM_COMPACTED) if is_compacted else error)
+    rows = [
+        {
+            "topic": each.topic,
+            "partition": each.partition,
+            "deleted": max(begins.get(each, 0) - first[each].offset, 0),
+            "start_offset": begins.get(each, first[each].offset),
+        }
+        for each in partitions
+        if each not in refused
+    ]
+    show(rows, _TRIM_COLUMNS, shape_for(options))
+    return attempts.code
+
+
+class _Timestamp(int):
+    """Milliseconds since 1970, where a plain number is an offset."""
+
+
+def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
+    """Returns the offset or the time before which records go; None for all there are."""
+    text: str = options.before.strip()
+    if text == END:
+        return None
+    if text.isascii() and text.isdecimal():
+        return int(text)
+    try:
+        return _Timestamp(parse_timestamp(text))
+    except argparse.ArgumentTypeError as error:
+        misused(options, f"--before: {error}; or as an offset, or '{END}'")
+
+
+def _partitions_to_trim(
+    client: Client, names: Collection[str], numbers: Collection[int] | None
+) -> list[TopicPartition]:
+    from client.offsets import leaders
+
+    there = leaders(client, names)
+    if numbers is None:
+        return sorted(there)
+    wanted = [TopicPartition(name, number) for name in names for number in sorted(set(numbers))]
+    for partition in wanted:
+        if partition not in there:
+            count = sum(each.topic == partition.topic for each in there)
+            raise ClientError(f"{partition.topic} has no partition {partition.partition}: they are 0 to {count - 1}")
+    return wanted
+
+
+def _new_start_offsets(
+    client: Client, before: int | _Timestamp | None, ends: dict[TopicPartition, int]
+) -> dict[TopicPartition, int]:
+    """Returns where each partition shall begin."""
+    from client.offsets import UNKNOWN, list_offsets
+
+    if before is None:
+        return ends
+    if isinstance(before, _Timestamp):
+        found = list_offsets(client, dict.fromkeys(ends, int(before)))
+        # Where no record is as late, all go.
+        return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
+    return {each: min(before, end) for each, end in ends.items()}
+
+
+def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = False) -> list[str]:
+    """Returns the topics that are meant; without any, all but Kafka's own.
+
+    Raises Unknown for what is not there; with `if_exists` that is left out."""
+    known = topic_names(client)
+    if if_exists:
+        wanted = [name for name in wanted if name in known or is_pattern(name)]
+        if not wanted:
+            return []
+    return match_names(wanted, known, "topic") if wanted else [name for name in known if name not in INTERNAL]
