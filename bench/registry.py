@@ -36,7 +36,7 @@ import uvloop
 from bench.results import median_and_spread
 from client.addresses import parse_addresses
 from client.client import Client
-from gateway.registry.cluster.topic import Topic
+from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.options import Options
 from gateway.registry.state.records import Version, change, schema_key
 from tests.rest.proxy import Proxy
@@ -130,7 +130,7 @@ def speed(directory: Path, bootstrap: str, beside: str | None, rounds: int) -> N
 
 def fill(bootstrap: str, name: str) -> None:
     """Writes the schemas one a batch, as registries do."""
-    with closing(Topic(Client(parse_addresses(bootstrap)), Options(name))) as topic:
+    with closing(SchemasTopic(Client(parse_addresses(bootstrap)), Options(name))) as topic:
         topic.open()
         for number in range(STORED):
             subject, before = divmod(number, VERSIONS)

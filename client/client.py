@@ -63,7 +63,7 @@ class Node(NamedTuple):
     rack: str | None = None
 
 
-class ClusterView(NamedTuple):
+class ClusterMetadata(NamedTuple):
     """What a node said of its cluster."""
 
     cluster_id: str | None
@@ -91,7 +91,7 @@ class Client:
         self._clock = clock
         self._sleep = sleep
         self._connections: dict[Address, Connection] = {}
-        self._view: ClusterView | None = None
+        self._view: ClusterMetadata | None = None
         self._until: float | None = None
         self._has_answer = False
         self._advertised: dict[Address, int] = {}
@@ -166,24 +166,24 @@ class Client:
             self._until = None
 
     def ask(
-        self, request: Message, answer: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
+        self, request: Message, response_type: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
     ) -> M:
         """Sends a request, and returns the answer.
 
         `to` is ANYONE, CONTROLLER, or the id of a node. `newest` and `oldest` are the versions in which the request can
         be told. Raises ClientError. Error codes in the answer are for the caller."""
         if to == ANYONE:
-            return self._ask_anyone(request, answer, newest, oldest)
+            return self._ask_anyone(request, response_type, newest, oldest)
         view = self.view()
         node = view.nodes.get(view.controller_id if to == CONTROLLER else to)
         if node is None:
             raise UnreachableError(
                 "There is no controller at this moment" if to == CONTROLLER else f"Broker {to} is not there"
             )
-        return self.ask_at(node.address, request, answer, newest, oldest)
+        return self.ask_at(node.address, request, response_type, newest, oldest)
 
     def ask_at(
-        self, address: Address, request: Message, answer: type[M], newest: int | None = None, oldest: int = 0
+        self, address: Address, request: Message, response_type: type[M], newest: int | None = None, oldest: int = 0
     ) -> M:
         try:
             connection = self._connection(address)
@@ -197,7 +197,7 @@ class Client:
             if connected is not None:
                 connected.close()
             raise self._unreachable(address, error) from error
-        assert isinstance(response, answer)
+        assert isinstance(response, response_type)
         self._has_answer = True
         return response
 
@@ -233,19 +233,19 @@ class Client:
         assert failure is not None
         raise failure
 
-    def view(self) -> ClusterView:
+    def view(self) -> ClusterMetadata:
         """Returns the brokers, or the controllers, and which of them is the active controller."""
         if self._view is None:
             self._view = self._controllers() if self.of_controllers else self._brokers()
             self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
         return self._view
 
-    def fresh_view(self) -> ClusterView:
+    def fresh_view(self) -> ClusterMetadata:
         """Asks again, and returns the same as `view`."""
         self._view = None
         return self.view()
 
-    def learn(self, response: MetadataResponse) -> ClusterView:
+    def learn(self, response: MetadataResponse) -> ClusterMetadata:
         """Takes what a broker has just said of the cluster for what is so, and returns it."""
         self._view = _view_of(response)
         self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
@@ -280,14 +280,14 @@ class Client:
         if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise RefusedError(unknown)
 
-    def _ask_anyone(self, request: Message, answer: type[M], newest: int | None, oldest: int) -> M:
+    def _ask_anyone(self, request: Message, response_type: type[M], newest: int | None, oldest: int) -> M:
         known = [*self._connections, *self._bootstrap]
         if self._view is not None:
             known += [node.address for node in self._view.nodes.values()]
         failures: dict[Address, UnreachableError] = {}
         for address in dict.fromkeys(known):
             try:
-                return self.ask_at(address, request, answer, newest, oldest)
+                return self.ask_at(address, request, response_type, newest, oldest)
             except UnreachableError as error:
                 failures[address] = error
         said = "; ".join(map(str, failures.values()))
@@ -295,10 +295,10 @@ class Client:
             raise ClientError(f"No resolvable bootstrap urls given in bootstrap.servers: {said}")
         raise UnreachableError(said)
 
-    def _brokers(self) -> ClusterView:
+    def _brokers(self) -> ClusterMetadata:
         return _view_of(self.ask(MetadataRequest(topics=[]), MetadataResponse))
 
-    def _controllers(self) -> ClusterView:
+    def _controllers(self) -> ClusterMetadata:
         from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
         response = self.ask(DescribeClusterRequest(endpoint_type=CONTROLLERS), DescribeClusterResponse)
@@ -306,7 +306,7 @@ class Client:
         nodes = {
             each.broker_id: Node(each.broker_id, Address(each.host, each.port), each.rack) for each in response.brokers
         }
-        return ClusterView(response.cluster_id, response.controller_id, nodes)
+        return ClusterMetadata(response.cluster_id, response.controller_id, nodes)
 
     def _connection(self, address: Address) -> Connection:
         connection = self._connections.get(address)
@@ -359,13 +359,13 @@ class Client:
         return due if self._until is None else min(due, self._until)
 
 
-def _view_of(response: MetadataResponse) -> ClusterView:
+def _view_of(response: MetadataResponse) -> ClusterMetadata:
     """Returns what a node said of its cluster. Raises NoBrokers where it knows of none."""
     check(response.error_code)
     if not response.brokers:
         raise NoBrokersError("The cluster has no brokers at this moment")
     nodes = {each.node_id: Node(each.node_id, Address(each.host, each.port), each.rack) for each in response.brokers}
-    return ClusterView(response.cluster_id, response.controller_id, nodes)
+    return ClusterMetadata(response.cluster_id, response.controller_id, nodes)
 
 
 def _authentication_error(address: Address, error: AuthenticationError) -> ClientError:

@@ -91,7 +91,7 @@ class Connection:
         if version < oldest:
             raise UnsupportedVersionError(f"the peer knows version {version} of {request.SPEC.name} only")
         try:
-            answer = self._ask(request, version, until)
+            response = self._ask(request, version, until)
         except ConnectionError as error:
             if str(error) != _CLOSED or self._is_authenticated:
                 raise
@@ -99,7 +99,7 @@ class Connection:
             wants = f"wants a login (security.protocol={protocol})"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
         self._is_authenticated = True
-        return answer
+        return response
 
     def knows(self, key: int) -> bool:
         return key in self._ranges
@@ -142,9 +142,9 @@ class Connection:
         steps = login(client)
         request = next(steps)
         while True:
-            answer = self.ask(request, until)
+            response = self.ask(request, until)
             try:
-                request = steps.send(answer)
+                request = steps.send(response)
             except StopIteration:
                 return
 

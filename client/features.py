@@ -24,12 +24,12 @@ def describe_features(client: Client, node: int = ANYONE) -> dict[str, Feature]:
     """Returns the features that a node knows, by name. Before KRaft there were none."""
 
     def attempt() -> dict[str, Feature]:
-        answer = client.ask(first_request(), ApiVersionsResponse, node)
-        check(answer.error_code)
-        levels = {each.name: each.max_version_level for each in answer.finalized_features}
+        response = client.ask(first_request(), ApiVersionsResponse, node)
+        check(response.error_code)
+        levels = {each.name: each.max_version_level for each in response.finalized_features}
         return {
             each.name: Feature(levels.get(each.name, 0), each.min_version, each.max_version)
-            for each in sorted(answer.supported_features, key=lambda each: each.name)
+            for each in sorted(response.supported_features, key=lambda each: each.name)
         }
 
     return client.retry(attempt)
@@ -45,9 +45,9 @@ def upgrade_features(client: Client, levels: Mapping[str, int], *, is_trial: boo
     )
 
     def attempt() -> None:
-        answer = client.ask(request, UpdateFeaturesResponse, CONTROLLER, oldest=1 if is_trial else 0)
-        for result in answer.results:
+        response = client.ask(request, UpdateFeaturesResponse, CONTROLLER, oldest=1 if is_trial else 0)
+        for result in response.results:
             check(result.error_code, result.error_message, "alter")
-        check(answer.error_code, answer.error_message, "alter")
+        check(response.error_code, response.error_message, "alter")
 
     client.retry(attempt)

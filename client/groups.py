@@ -349,5 +349,7 @@ def delete_offsets(client: Client, group: str, partitions: Sequence[TopicPartiti
     return client.retry(attempt)
 
 
-def _ask_coordinator(client: Client, group: str, request: Message, answer: type[M], newest: int | None = None) -> M:
-    return client.ask_at(client.coordinator(group).address, request, answer, newest)
+def _ask_coordinator(
+    client: Client, group: str, request: Message, response_type: type[M], newest: int | None = None
+) -> M:
+    return client.ask_at(client.coordinator(group).address, request, response_type, newest)

@@ -120,12 +120,12 @@ class Membership:
         client.ask_at(client.coordinator(own.group).address, request, LeaveGroupResponse, oldest=3)
 
     def _ask(
-        self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, answer: type[R]
+        self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, response_type: type[R]
     ) -> R:
         group = self._application.group
         try:
             self._coordinator = self._coordinator or self._client.coordinator(group, is_new=True)
-            response = client.ask_at(self._coordinator.address, request, answer)
+            response = client.ask_at(self._coordinator.address, request, response_type)
             if response.error_code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
                 self.member_id = ""
             if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:  # A new member first gets its id (KIP-394).

@@ -163,8 +163,8 @@ class Producer:
             try:
                 if leader is None:
                     raise UnreachableError(f"{call.topic}-{partitions[0]} has no leader at this moment")
-                for answer in self._send_batches(client, call, leader, partitions):
-                    failure = self._settle(call, answer) or failure
+                for response in self._send_batches(client, call, leader, partitions):
+                    failure = self._settle(call, response) or failure
             except UnreachableError as error:
                 failure = error
         if failure is not None:
@@ -201,13 +201,13 @@ class Producer:
             batch.data = builder.build()
         return batch.data
 
-    def _settle(self, call: _Call, answer: ProduceResponse.PartitionProduceResponse) -> ClientError | None:
+    def _settle(self, call: _Call, response: ProduceResponse.PartitionProduceResponse) -> ClientError | None:
         """Takes in the answer for one batch. Returns its error if the batch must be sent again after a pause."""
-        partition, code = answer.index, answer.error_code
+        partition, code = response.index, response.error_code
         if not code:
-            self._succeed(call, answer)
+            self._succeed(call, response)
             return None
-        error = RefusedError(code, answer.error_message, "write", topic=call.topic)
+        error = RefusedError(code, response.error_message, "write", topic=call.topic)
         batch = call.waiting[partition][0]
         if code in _FORGOTTEN:
             self._identity, batch.data = None, None
@@ -223,13 +223,13 @@ class Producer:
             self._identity = None  # The batch may have used its sequence numbers.
         return None
 
-    def _succeed(self, call: _Call, answer: ProduceResponse.PartitionProduceResponse) -> None:
-        batch = call.take(answer.index)
-        for offset, index in enumerate(batch.indexes, answer.base_offset):
-            timestamp = call.timestamp(index) if answer.log_append_time_ms < 0 else answer.log_append_time_ms
-            call.outcomes[index] = RecordMetadata(answer.index, offset, timestamp)
+    def _succeed(self, call: _Call, response: ProduceResponse.PartitionProduceResponse) -> None:
+        batch = call.take(response.index)
+        for offset, index in enumerate(batch.indexes, response.base_offset):
+            timestamp = call.timestamp(index) if response.log_append_time_ms < 0 else response.log_append_time_ms
+            call.outcomes[index] = RecordMetadata(response.index, offset, timestamp)
         if self._identity is not None and self._identity[0] == batch.producer_id:
-            key = (call.topic, answer.index)
+            key = (call.topic, response.index)
             self._sequences[key] = increment_sequence(self._sequences.get(key, 0), len(batch.indexes))
 
 

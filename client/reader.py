@@ -186,7 +186,7 @@ class Reader:
             except UnreachableError as error:
                 self._tell(with_remedy(error))
                 found = {}
-            self._positions |= {partition: told.offset for partition, told in found.items()}
+            self._positions |= {partition: reported.offset for partition, reported in found.items()}
             self._forget(wanted.keys() - found.keys())
 
     def _failure(self, partition: TopicPartition, error_code: int) -> Fetched:
@@ -283,20 +283,20 @@ class Reader:
         return found
 
     def _handle_partition(
-        self, partition: TopicPartition, start: int, answer: FetchResponse.PartitionData, broker: int
+        self, partition: TopicPartition, start: int, response: FetchResponse.PartitionData, broker: int
     ) -> list[Fetched]:
-        if answer.error_code:
-            return self._handle_error(partition, answer.error_code)
-        if answer.preferred_read_replica not in (-1, broker):
-            self._brokers[partition] = answer.preferred_read_replica
+        if response.error_code:
+            return self._handle_error(partition, response.error_code)
+        if response.preferred_read_replica not in (-1, broker):
+            self._brokers[partition] = response.preferred_read_replica
             self._followed.add(partition)
             return []
-        if not answer.records:
-            end = answer.last_stable_offset if self._how.is_committed else answer.high_watermark
+        if not response.records:
+            end = response.last_stable_offset if self._how.is_committed else response.high_watermark
             return [Fetched(partition, start, is_at_end=True)] if start >= end else []
-        assert isinstance(answer.records, bytes | bytearray | memoryview)
-        aborted = [(each.first_offset, each.producer_id) for each in answer.aborted_transactions or ()]
-        fetched = Fetched(partition, start, answer.records, aborted)
+        assert isinstance(response.records, bytes | bytearray | memoryview)
+        aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
+        fetched = Fetched(partition, start, response.records, aborted)
         try:
             position = next_offset(fetched)
         except DecodeError:

@@ -210,27 +210,27 @@ class ShareConsumer:
         response = self._ask(broker, request, ShareFetchResponse)
         session.partitions = partitions
         names = {topic_id: name for name, topic_id in self._ids.items()}
-        answers = [(names.get(topic.topic_id, ""), each) for topic in response.responses for each in topic.partitions]
+        responses = [(names.get(topic.topic_id, ""), each) for topic in response.responses for each in topic.partitions]
         found = [
             AcquiredRecords(TopicPartition(name, each.partition_index), _joined(each.records), each.acquired_records)
-            for name, each in answers
+            for name, each in responses
             if name and each.acquired_records
         ]
         self._acquired_at |= {each.partition: broker for each in found}
-        for name, each in answers:
+        for name, each in responses:
             if each.error_code:
                 self._leaders = None
                 if not found:
                     raise RefusedError(each.error_code, each.error_message, "read", topic=name, group=self._group)
         return found
 
-    def _ask(self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, answer: type[R]) -> R:
+    def _ask(self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, response_type: type[R]) -> R:
         """Sends a request in the broker's session. A failure ends the session."""
         session = self._sessions.pop(broker, None)
         if session is None:
             raise RefusedError(ErrorCode.SHARE_SESSION_NOT_FOUND)
         request.group_id, request.member_id, request.share_session_epoch = self._group, self.member_id, session.epoch
-        response = self._client.ask(request, answer, broker)
+        response = self._client.ask(request, response_type, broker)
         check(response.error_code, response.error_message, "read", group=self._group)
         session.epoch += 1
         self._sessions[broker] = session

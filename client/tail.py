@@ -25,10 +25,10 @@ def tail(
 
     Batches that cannot be read are passed over."""
     while start < end and bytes_max > 0:
-        answered = _fetched(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
-        data = answered.records
-        if answered.error_code or not data:
-            check(answered.error_code, operation="read", topic=partition.topic)
+        response = _fetched(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
+        data = response.records
+        if response.error_code or not data:
+            check(response.error_code, operation="read", topic=partition.topic)
             return
         assert isinstance(data, bytes | bytearray | memoryview)
         bytes_max -= len(data)

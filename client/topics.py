@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from client.client import CONTROLLER, Client, ClusterView
+from client.client import CONTROLLER, Client, ClusterMetadata
 from client.errors import RefusedError, UnsupportedApiError, check
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -71,10 +71,10 @@ def all_topics(client: Client) -> list[Topic]:
     return sorted(topics, key=lambda topic: topic.name)
 
 
-def everything(client: Client) -> tuple[ClusterView, list[Topic]]:
+def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
     """Returns the brokers and all topics as one node has them at one moment."""
 
-    def attempt() -> tuple[ClusterView, list[Topic]]:
+    def attempt() -> tuple[ClusterMetadata, list[Topic]]:
         response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
         return client.learn(response), _topics_in(response, is_lenient=True)
 

@@ -72,10 +72,10 @@ def describe_passwords(client: Client, users: Iterable[str] = ()) -> dict[str, d
     request = DescribeUserScramCredentialsRequest(users=wanted)
 
     def attempt() -> dict[str, dict[str, int]]:
-        answer = client.ask(request, DescribeUserScramCredentialsResponse)
-        check(answer.error_code, answer.error_message, "describe")
+        response = client.ask(request, DescribeUserScramCredentialsResponse)
+        check(response.error_code, response.error_message, "describe")
         found: dict[str, dict[str, int]] = {}
-        for result in answer.results:
+        for result in response.results:
             if result.error_code != ErrorCode.RESOURCE_NOT_FOUND:
                 check(result.error_code, result.error_message, "describe")
                 found[result.user] = {

@@ -22,9 +22,9 @@ from client.settings import Settings, settings_of
 from config.services import REGISTRY, Api
 from gateway.http.guard import ApiGuard
 from gateway.http.server import Listener
-from gateway.http.service import Service, Surroundings
+from gateway.http.service import Service, ServiceConfig
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 AUTHENTICATION: Final = "authentication.method"
 CONNECTIONS_MAX: Final = 4000
@@ -51,20 +51,22 @@ def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[st
     host = properties.get("host.name", "").strip()
     if host in ("", "0.0.0.0", "::"):
         host = own_host_name() if ip.is_unspecified else bound[0]
-    surroundings = Surroundings(
+    config = ServiceConfig(
         parse_addresses(client["bootstrap.servers"]),
         settings_of(client) if needs_login else settings_without_login(client),
         properties.get("advertised.listeners", "").partition(",")[0].strip() or f"{scheme}://{Address(host, bound[1])}",
         properties,
         with_logins,
     )
-    service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(surroundings)
+    service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(config)
     heeded = (*module.KEYS, *_OWN_KEYS, *(api.client + key for key in _CLIENT_KEYS))
     unknown = [key for key in properties if not _is_among(key, heeded)]
     if unknown:
-        log.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
+        logger.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
-        log.warning("anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION)
+        logger.warning(
+            "anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION
+        )
     # Only this machine reaches a loopback address, so any other name is a stranger's that points here.
     names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
     return service._replace(app=ApiGuard(service.app, names, properties.get("access.control.allow.origin", "")))

@@ -24,15 +24,15 @@ from client.settings import REGISTRY_URL
 from config.services import APIS, CONSOLE, REGISTRY, REST
 from gateway.apis import api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
-from gateway.http.service import OnDemand, Service
+from gateway.http.service import LazyService, Service
 
 CHANNEL: Final = 0
 QUIET_S: Final = 300.0
 """A page that is open and in view asks every few seconds."""
-LOOK_S: Final = 5.0
+CHECK_INTERVAL_S: Final = 5.0
 
 
-class Order(msgspec.Struct):
+class ServiceSpec(msgspec.Struct):
     """One service."""
 
     name: str
@@ -53,23 +53,23 @@ class Order(msgspec.Struct):
 
 
 def main() -> int:
-    orders = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[Order])
+    orders = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[ServiceSpec])
     registry = next((order for order in orders if order.name == REGISTRY.name), None)
     listeners, services = [], []
     for order in orders:
         bound = socket.socket(fileno=order.descriptor)
         if order.name == CONSOLE:
-            service = OnDemand(partial(_console, order, registry))
+            service = LazyService(partial(_console, order, registry))
             listeners.append(Listener(bound, service))
         else:
-            service = OnDemand(partial(_api, order, registry, bound.getsockname()[:2]))
+            service = LazyService(partial(_api, order, registry, bound.getsockname()[:2]))
             listeners.append(listening_with(bound, service, order.scheme, order.properties))
         services.append(service)
     with advising_for(orders[0].client["bootstrap.servers"], None):
         serve(listeners, [service.close for service in services], until=partial(wait_for_end, services))
 
 
-def _console(order: Order, registry: Order | None) -> Service:
+def _console(order: ServiceSpec, registry: ServiceSpec | None) -> Service:
     from client.schemas.access import access_of
     from gateway.console.serving import console_of
 
@@ -81,12 +81,12 @@ def _console(order: Order, registry: Order | None) -> Service:
         names=[order.host],
         has_logins=order.client["security.protocol"] in OVER_SASL,
         registry_url=registry.url if registry else "",
-        registry_access=access_of(_way_to(registry)),
+        registry_access=access_of(_registry_client_properties(registry)),
     )
     return Service(app)
 
 
-def _api(order: Order, registry: Order | None, bound: tuple[str, int]) -> Service:
+def _api(order: ServiceSpec, registry: ServiceSpec | None, bound: tuple[str, int]) -> Service:
     """The properties of its file stand above the facts that the node knows."""
     api = APIS[order.name]
     known = {f"{api.client}{key}": text for key, text in order.client.items()}
@@ -94,11 +94,11 @@ def _api(order: Order, registry: Order | None, bound: tuple[str, int]) -> Servic
     if api is not REST:
         known["host.name"] = order.host
     elif REGISTRY_URL not in order.properties:
-        known |= _way_to(registry)
+        known |= _registry_client_properties(registry)
     return api_of(api, known | order.properties, order.scheme, bound)
 
 
-def _way_to(registry: Order | None) -> dict[str, str]:
+def _registry_client_properties(registry: ServiceSpec | None) -> dict[str, str]:
     """Returns the properties of a client of this process's registry. With https it trusts that one certificate."""
     if registry is None:
         return {}
@@ -115,13 +115,13 @@ def _way_to(registry: Order | None) -> dict[str, str]:
 
 
 def wait_for_end(
-    services: Sequence[OnDemand], quiet_s: float = QUIET_S, clock: Callable[[], float] = time.monotonic
+    services: Sequence[LazyService], quiet_s: float = QUIET_S, clock: Callable[[], float] = time.monotonic
 ) -> None:
     """Returns when the node is gone, or when no service has been needed for `quiet_s`."""
-    needed_s, answered = clock(), 0
+    needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:
-        if select([CHANNEL], [], [], min(LOOK_S, quiet_s))[0]:
+        if select([CHANNEL], [], [], min(CHECK_INTERVAL_S, quiet_s))[0]:
             return  # The node sends nothing more: this is its end.
-        before, answered = answered, sum(service.answered for service in services)
-        if answered != before or any(service.is_busy() for service in services):
+        before, request_count = request_count, sum(service.request_count for service in services)
+        if request_count != before or any(service.is_busy() for service in services):
             needed_s = clock()

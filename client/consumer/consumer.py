@@ -88,7 +88,7 @@ class Consumer:
         self._due = {"pause": 0.0, "heartbeat": 0.0, "topics": 0.0, "commit": 0.0}
         self._silence: tuple[float, str] | None = None
         """Since when the leaders do not answer, and the last cause."""
-        self.trouble: ClientError | None = None
+        self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
@@ -123,7 +123,7 @@ class Consumer:
     def unsubscribe(self) -> None:
         """Ends the subscription or the assignment."""
         self._commit_automatically()
-        self._subscription, self._must_join, self.trouble = None, False, None
+        self._subscription, self._must_join, self.last_error = None, False, None
         self._own(())
         membership, self._membership = self._membership, self._new_membership()
         if membership.member_id:
@@ -133,7 +133,7 @@ class Consumer:
     def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
         """Moves positions to offsets, and to times in milliseconds, EARLIEST or LATEST."""
         for partition in sorted({*offsets, *times} - {*self._assigned}):
-            raise self.trouble or IllegalStateError(f"No current assignment for partition {partition}")
+            raise self.last_error or IllegalStateError(f"No current assignment for partition {partition}")
         found = {partition: each.offset for partition, each in list_offsets(self._client, times).items()}
         late = dict.fromkeys((partition for partition, offset in found.items() if offset == UNKNOWN), LATEST)
         found |= {partition: each.offset for partition, each in list_offsets(self._client, late).items()}
@@ -154,12 +154,12 @@ class Consumer:
         deadline = self._clock() + timeout_s
         while True:
             result = PollResult(convert, max_bytes)
-            if self.trouble is None or isinstance(self.trouble, UnreachableError):
+            if self.last_error is None or isinstance(self.last_error, UnreachableError):
                 self._fill(result, deadline, min_bytes)
                 self._buffer.settle()
             if result.items or result.is_full:
                 return result
-            if failure := result.failure or self.trouble or self._long_silence():
+            if failure := result.failure or self.last_error or self._long_silence():
                 raise failure
             if self._clock() >= deadline:
                 return result
@@ -193,9 +193,9 @@ class Consumer:
         if self._clock() >= self._due["pause"]:
             try:
                 self._maintain()
-                self.trouble = None
+                self.last_error = None
             except ClientError as error:
-                self.trouble = error
+                self.last_error = error
                 self._due["pause"] = self._clock() + PAUSE_S
         return max(self._next_due() - self._clock(), 0.0)
 
@@ -211,7 +211,7 @@ class Consumer:
 
     def _next_due(self) -> float:
         due = self._due
-        if self.trouble is not None or self._must_join:
+        if self.last_error is not None or self._must_join:
             return due["pause"]
         of_group = math.inf if self._subscription is None else min(due["heartbeat"], due["topics"])
         return min(of_group, math.inf if self._settings.auto_commit_s is None else max(due["commit"], due["pause"]))
@@ -221,7 +221,7 @@ class Consumer:
         if subscription is not None and not self._must_join:
             if self._is_due("heartbeat", self._settings.heartbeat_s):
                 self._heartbeat()
-            if self._is_due("topics", PAUSE_S if subscription.lacks_topics else TOPICS_S) or self.trouble:
+            if self._is_due("topics", PAUSE_S if subscription.lacks_topics else TOPICS_S) or self.last_error:
                 self._must_join |= subscription.has_changed()
         if subscription is not None and self._must_join:
             self._join(subscription)

@@ -125,8 +125,8 @@ class FetchBuffer:
 
     def fetch(self, result: PollResult[T], timeout_s: float) -> bool:
         """Adds the next answers of brokers to a look. Returns whether there were any. Raises ClientError."""
-        answers = self._reader.read(timeout_s)
-        for fetched in answers:
+        responses = self._reader.read(timeout_s)
+        for fetched in responses:
             state = self._states[fetched.partition]
             if fetched.error_code:
                 self._handle_error(result, state, fetched)
@@ -136,7 +136,7 @@ class FetchBuffer:
             if fetched.data:
                 state.fetched.append(fetched)
                 self._collect(result, state, fetched)
-        return bool(answers)
+        return bool(responses)
 
     def advance(self, result: PollResult[T]) -> None:
         """Moves the positions behind the records of a look."""

@@ -82,7 +82,7 @@ def fetch(
             "GET" if body is None else "POST", place, body, {"Accept": "application/json", **(headers or {})}
         )
         response = connection.getresponse()
-        answer = response.read(ANSWER_BYTES_MAX + 1)
+        result = response.read(ANSWER_BYTES_MAX + 1)
     except ssl.SSLError as error:
         raise OSError(f"{parts.netloc}: {describe_handshake_error(error, is_server=False)}") from None
     except http.client.HTTPException as error:
@@ -91,6 +91,6 @@ def fetch(
         connection.close()
     if response.status != http.client.OK:
         raise OSError(f"{parts.netloc} answers with status {response.status}")
-    if len(answer) > ANSWER_BYTES_MAX:
+    if len(result) > ANSWER_BYTES_MAX:
         raise OSError(f"{parts.netloc} answers with more than {ANSWER_BYTES_MAX} bytes")
-    return answer
+    return result

@@ -177,8 +177,8 @@ def _request_token(
     url: str, form: Mapping[str, str], headers: Mapping[str, str], new_context: NewContext, timeout_s: float
 ) -> str:
     """Returns the token that an issuer gives. Raises OSError, or ValueError if its answer holds none."""
-    answer = json.loads(fetch(url, urlencode(form).encode(), headers, new_context=new_context, timeout_s=timeout_s))
-    token = answer.get("access_token") if isinstance(answer, dict) else None
+    response = json.loads(fetch(url, urlencode(form).encode(), headers, new_context=new_context, timeout_s=timeout_s))
+    token = response.get("access_token") if isinstance(response, dict) else None
     if not isinstance(token, str):
         raise ValueError("the answer holds no access_token")
     return token

@@ -68,7 +68,7 @@ class GssapiClient:
             offered = self._context.unwrap(challenge).message
             if len(offered) != len(NO_LAYER) or not offered[0] & NO_LAYER[0]:
                 raise AuthenticationError("GSSAPI: the server wants a protection that is not served")
-            answer: bytes = self._context.wrap(NO_LAYER + str(self._context.initiator_name).encode(), False).message
-            return answer
+            response: bytes = self._context.wrap(NO_LAYER + str(self._context.initiator_name).encode(), False).message
+            return response
         except self._gssapi.exceptions.GSSError as error:
             raise AuthenticationError(f"GSSAPI: the server does not prove its identity: {error}") from None

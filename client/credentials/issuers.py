@@ -18,7 +18,7 @@ from client.credentials.stores import read_stores, trusted_certificates
 if TYPE_CHECKING:
     from client.credentials.sasl_properties import SaslProperties
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
@@ -30,6 +30,6 @@ def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
     try:
         own = trusted_certificates(sasl.properties, sasl.read)
     except CredentialsError as error:  # The issuer may have no need of it.
-        log.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
+        logger.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
         own = None
     return context_with_system_trust(own)

@@ -26,11 +26,11 @@ def login(client: SaslClient) -> Generator[Message, Message, float]:
         raise AuthenticationError(f"it does not take the SASL mechanism {client.mechanism}, only {known}")
     token, lifetime_ms = client.respond(b""), 0
     while token is not None:
-        answer = yield SaslAuthenticateRequest(auth_bytes=token)
-        assert isinstance(answer, SaslAuthenticateResponse)
-        if answer.error_code:
-            told = answer.error_message or f"it refused the login: error {answer.error_code}"
+        response = yield SaslAuthenticateRequest(auth_bytes=token)
+        assert isinstance(response, SaslAuthenticateResponse)
+        if response.error_code:
+            reported = response.error_message or f"it refused the login: error {response.error_code}"
             # Why a token is refused is told to programs (RFC 7628).
-            raise LoginError(f"the token is refused: {told}" if told.startswith("{") else told)
-        token, lifetime_ms = client.respond(answer.auth_bytes), answer.session_lifetime_ms
+            raise LoginError(f"the token is refused: {reported}" if reported.startswith("{") else reported)
+        token, lifetime_ms = client.respond(response.auth_bytes), response.session_lifetime_ms
     return lifetime_ms / 1000 if lifetime_ms else math.inf

@@ -189,10 +189,10 @@ class Registry:
     def unset_level(self, subject: str | None = None) -> None:
         self._transport.ask("DELETE", _config(subject))
 
-    def _delete(self, answer: type[T], path: str, permanent: bool) -> T:
+    def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
         """A registry names only the version that is referred to, so this adds the versions that refer to it."""
         try:
-            return self._ask(answer, "DELETE", path, permanent=permanent)
+            return self._ask(response_type, "DELETE", path, permanent=permanent)
         except RegistryRefusedError as error:
             referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
             if referred is None or not (names := self._referring(referred[1], referred[2], permanent)):
@@ -209,11 +209,11 @@ class Registry:
         )
         return [f"version {each.version} of '{each.subject}'" for each in places][:NAMED_REFERRERS_MAX]
 
-    def _ask(self, answer: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+    def _ask(self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
         query = urlencode({name: "true" if value is True else value for name, value in fields.items() if value})
         found = self._transport.ask(method, f"{path}?{query}" if query else path, body)
         try:
-            return msgspec.convert(found, answer)
+            return msgspec.convert(found, response_type)
         except msgspec.ValidationError as error:
             raise RegistryUnavailableError(f"{self.url} does not answer as a Schema Registry does: {error}") from None
 

@@ -78,13 +78,13 @@ class Transport:
         failures = []
         for endpoint in self._endpoints:
             try:
-                answer = _parsed(*self._exchange(endpoint, method, path, data))
+                response = _parsed(*self._exchange(endpoint, method, path, data))
             except (OSError, ValueError, http.client.HTTPException, CredentialsError, AuthenticationError) as error:
                 failures.append(f"{endpoint.shown}: {_cause(error)}")
                 continue
             if failures:
                 self._endpoints = sorted(self._endpoints, key=lambda each: each != endpoint)
-            return answer
+            return response
         raise RegistryUnavailableError(f"No answer from the Schema Registry at {'; '.join(failures)}")
 
     def close(self) -> None:
@@ -108,8 +108,8 @@ class Transport:
         try:
             connection.request(method, endpoint.path + path, data, self._headers(endpoint))
             response = connection.getresponse()
-            answer = response.read(ANSWER_BYTES_MAX + 1)
-            if len(answer) > ANSWER_BYTES_MAX:
+            result = response.read(ANSWER_BYTES_MAX + 1)
+            if len(result) > ANSWER_BYTES_MAX:
                 raise OSError(f"its answer has more than {ANSWER_BYTES_MAX >> 20} MB")
         except BaseException:
             connection.close()
@@ -119,7 +119,7 @@ class Transport:
                 self._idle.append((endpoint, connection))
             else:
                 connection.close()
-        return response.status, answer
+        return response.status, result
 
     def _headers(self, endpoint: Endpoint) -> Mapping[str, str]:
         login = endpoint.authorization if self._access.authorization is None else self._access.authorization()
@@ -147,13 +147,13 @@ class Transport:
 def _parsed(status: int, data: bytes) -> Any:
     """Raises RegistryRefused for an error of a registry, and OSError for the answer of another program."""
     try:
-        answer = json.loads(data)
+        response = json.loads(data)
     except (ValueError, RecursionError):
-        answer = None
-    if status == http.client.NO_CONTENT or (status == http.client.OK and answer is not None):
-        return answer
-    if isinstance(answer, dict) and isinstance(answer.get("error_code"), int):
-        raise RegistryRefusedError(status, answer["error_code"], str(answer.get("message", f"error {status}")))
+        response = None
+    if status == http.client.NO_CONTENT or (status == http.client.OK and response is not None):
+        return response
+    if isinstance(response, dict) and isinstance(response.get("error_code"), int):
+        raise RegistryRefusedError(status, response["error_code"], str(response.get("message", f"error {status}")))
     if status in (http.client.UNAUTHORIZED, http.client.FORBIDDEN):
         raise RegistryRefusedError(status, status, f"The Schema Registry refuses the login (status {status})")
     raise OSError(f"it answers with status {status}, and not as a Schema Registry does")

@@ -11,15 +11,15 @@ from starlette.types import ASGIApp
 
 from client.errors import ClientError
 from gateway.console import files
-from gateway.console.asked import Asked
 from gateway.console.changes.handling import route_of
 from gateway.console.changes.table import CHANGES
 from gateway.console.pages import Pages, static_file
-from gateway.console.site import Setup
+from gateway.console.request_context import RequestContext
+from gateway.console.user_context import ConsoleConfig
 from gateway.console.views.table import VIEWS, View
 
 
-def app_of(setup: Setup, pages: Pages) -> ASGIApp:
+def app_of(setup: ConsoleConfig, pages: Pages) -> ASGIApp:
     """Returns the pages for requests that have their site. They are made in threads, because they ask the cluster."""
     # Where nothing may be changed, there are no pages for it either.
     changes = () if setup.is_read_only else CHANGES
@@ -37,8 +37,8 @@ def app_of(setup: Setup, pages: Pages) -> ASGIApp:
 
 def _route_of(view: View, pages: Pages) -> Route:
     def show(request: Request) -> Response:
-        with Asked(request) as asked:
-            values = view.know(asked)
+        with RequestContext(request) as context:
+            values = view.get_context(context)
         return pages.show(request, view.template, **values)
 
     return Route(view.path, show)

@@ -9,8 +9,8 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from gateway.console.asked import Asked
 from gateway.console.records import download
+from gateway.console.request_context import RequestContext
 from gateway.console.views.records import all_of, partition_of, record_at, search_in
 
 
@@ -19,10 +19,10 @@ def all_records(request: Request) -> Response:
     is_csv = request.query_params.get("as") == "csv"
 
     def pieces() -> Generator[bytes, None, None]:
-        with Asked(request) as asked:
-            name, search = asked.topic.name, search_in(asked)
+        with RequestContext(request) as context:
+            name, search = context.topic.name, search_in(context)
             write = download.as_csv if is_csv else download.as_json
-            yield from download.lines(asked.client, name, all_of(asked), search, write)
+            yield from download.lines(context.client, name, all_of(context), search, write)
 
     rest = pieces()
     first = next(rest, b"")  # A refusal comes now, while it can still be a page.
@@ -50,9 +50,9 @@ def part_of_record(request: Request) -> Response:
     part, offset = request.path_params["part"], request.path_params["offset"]
     if part not in ("key", "value"):
         raise HTTPException(404)
-    with Asked(request) as asked:
-        where = partition_of(asked)
-        found = record_at(asked.client, where, offset)
+    with RequestContext(request) as context:
+        where = partition_of(context)
+        found = record_at(context.client, where, offset)
     data = found.key if part == "key" else found.value
     return Response(
         data or b"", media_type="application/octet-stream", headers=_saved_as(f"{where}-{offset}-{part}.bin")

@@ -20,7 +20,7 @@ FIELD: Final = "access_key"  # `barnabas bundle` takes it out of logs.
 OPEN_PATHS: Final = ("/static/",)
 
 
-class Access:
+class AccessKeyMiddleware:
     def __init__(self, app: ASGIApp, key: str, refuse: Callable[[Request], Response]) -> None:
         """`refuse` makes the page for visitors without the key."""
         self._app = app
@@ -33,13 +33,13 @@ class Access:
         if scope["path"].startswith(OPEN_PATHS) or _is_same(request.cookies.get(cookie, ""), self._session()):
             await self._app(scope, receive, send)
             return
-        answer: Response
+        response: Response
         if _is_same(request.query_params.get(FIELD, ""), self._key):
-            answer = RedirectResponse(here(request), 303)
-            answer.set_cookie(cookie, self._session(), httponly=True, samesite="lax")
+            response = RedirectResponse(here(request), 303)
+            response.set_cookie(cookie, self._session(), httponly=True, samesite="lax")
         else:
-            answer = self._refuse(request)
-        await answer(scope, receive, send)
+            response = self._refuse(request)
+        await response(scope, receive, send)
 
     def _session(self) -> str:
         """Returns the cookie's value. The key itself stays out of it, since other programs here get it, too."""
@@ -62,5 +62,5 @@ def within(address: str) -> str:
     return "/" + quote(address, safe="/?&=%+").lstrip("/")
 
 
-def _is_same(told: str, wanted: str) -> bool:
-    return compare_digest(told.encode(errors="replace"), wanted.encode())
+def _is_same(given: str, wanted: str) -> bool:
+    return compare_digest(given.encode(errors="replace"), wanted.encode())

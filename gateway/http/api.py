@@ -26,7 +26,7 @@ HELD_BYTES_MAX: Final = 32 << 20
 READING_S: Final = 30.0
 QUERY_FIELDS_MAX: Final = 1000
 
-_log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 class ApiError(Exception):
@@ -269,20 +269,20 @@ class Api:
             return
         request = Request(self, scope, receive)
         try:
-            await self._send(request, await self._answer(request), send)
+            await self._send(request, await self._handle(request), send)
         finally:
             self.held_bytes -= request.held_bytes
 
-    async def _answer(self, request: Request) -> Response:
+    async def _handle(self, request: Request) -> Response:
         try:
-            answer = await self._handler(request)
-            return answer if isinstance(answer, Response) else json_response(answer)
+            response = await self._handler(request)
+            return response if isinstance(response, Response) else json_response(response)
         except ApiError as error:
             return _refusal(error)
         except ClientError as error:
             return _refusal(self._explain(error))
         except Exception as error:
-            _log.exception("%s %r has failed", request.method, request.scope["raw_path"])
+            logger.exception("%s %r has failed", request.method, request.scope["raw_path"])
             return _refusal(ApiError(500, f"Internal error ({type(error).__name__}); the server's log has the details"))
 
     async def _send(self, request: Request, response: Response, send: Send) -> None:

@@ -18,7 +18,7 @@ AGE_S: Final = 30.0
 """An older client is replaced, because the cluster may have other brokers by now."""
 
 
-class Clients:
+class ClientPool:
     def __init__(self, connect: Callable[[], Client], clock: Callable[[], float] = time.monotonic) -> None:
         self.connect = connect
         self._clock = clock

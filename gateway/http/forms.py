@@ -25,22 +25,22 @@ FIELDS_MAX: Final = 1000
 READING_S: Final = 30.0
 
 
-def visitor_of(request: Request) -> str:
+def browser_id_of(request: Request) -> str:
     """Returns the visitor's cookie, or a new one, which `remember` has the browser keep."""
     known = request.cookies.get(COOKIE)
     if known is None:
-        known = request.scope.setdefault("barnabas.visitor", secrets.token_urlsafe())
+        known = request.scope.setdefault("barnabas.browser_id", secrets.token_urlsafe())
     return known
 
 
 def remember(request: Request, response: Response) -> None:
     if COOKIE not in request.cookies:
-        response.set_cookie(COOKIE, visitor_of(request), httponly=True, samesite="lax")
+        response.set_cookie(COOKIE, browser_id_of(request), httponly=True, samesite="lax")
 
 
 def token_of(request: Request) -> str:
     """Returns what the forms of this visitor have in the field TOKEN."""
-    return sha256(f"form {visitor_of(request)}".encode()).hexdigest()
+    return sha256(f"form {browser_id_of(request)}".encode()).hexdigest()
 
 
 async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str, str]:

@@ -26,11 +26,11 @@ from client.credentials.outgoing import OVER_SASL
 from client.credentials.sasl_login import NewClient
 from client.errors import ClientError, LoginRefusedError, UnreachableError
 from client.settings import Settings
-from gateway.http.clients import Clients
+from gateway.http.clients import ClientPool
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from protocol.sasl import scram
 
-VISITORS_MAX: Final = 500
+USERS_MAX: Final = 500
 """So many logins are remembered. The one that was used least recently makes room, and logs in again when it returns."""
 GOOD_S: Final = 60.0
 """For so long the cluster is not asked again about a login, or about its mechanisms."""
@@ -58,12 +58,12 @@ class Token:
 Credentials = Password | Token
 
 
-class Visitor(NamedTuple):
+class AuthenticatedUser(NamedTuple):
     name: str
     """The user's name, or the subject of the token. It is for people to read: the cluster knows the principal."""
     settings: Settings
     """With the visitor's own login."""
-    clients: Clients
+    clients: ClientPool
 
 
 class _Login(NamedTuple):
@@ -73,8 +73,8 @@ class _Login(NamedTuple):
     is_ready: bool = True
 
 
-class _Known(NamedTuple):
-    visitor: Visitor
+class _CachedLogin(NamedTuple):
+    user: AuthenticatedUser
     until_s: float
 
 
@@ -89,10 +89,10 @@ class Logins:
         self._salt = secrets.token_bytes()
         self._lock = threading.Lock()
         self._free = threading.BoundedSemaphore(LOGINS_MAX)
-        self._known: OrderedDict[bytes, _Known] = OrderedDict()
+        self._known: OrderedDict[bytes, _CachedLogin] = OrderedDict()
         self._mechanisms: tuple[float, Sequence[str]] | None = None
 
-    def visitor(self, credentials: Credentials) -> Visitor:
+    def authenticate(self, credentials: Credentials) -> AuthenticatedUser:
         """Returns the visitor with these credentials. It blocks while the cluster is asked.
 
         Raises LoginRefused for wrong credentials, and another ClientError if the cluster cannot be asked."""
@@ -119,35 +119,35 @@ class Logins:
         if known is None or known[0] <= self._clock():
             with Client(self._addresses, self._settings_with(None)) as client:
                 # A broker answers an unknown mechanism with those that it knows.
-                answer = client.ask(SaslHandshakeRequest(mechanism=""), SaslHandshakeResponse)
-            known = self._mechanisms = (self._clock() + GOOD_S, answer.mechanisms)
+                response = client.ask(SaslHandshakeRequest(mechanism=""), SaslHandshakeResponse)
+            known = self._mechanisms = (self._clock() + GOOD_S, response.mechanisms)
         return known[1]
 
     def close(self) -> None:
         with self._lock:
             known, self._known = self._known, OrderedDict()
         for each in known.values():
-            each.visitor.clients.close()
+            each.user.clients.close()
 
-    def _recall(self, key: bytes) -> Visitor | None:
+    def _recall(self, key: bytes) -> AuthenticatedUser | None:
         now_s = self._clock()
         with self._lock:
             for old in [old for old, each in self._known.items() if each.until_s <= now_s]:
-                self._known.pop(old).visitor.clients.close()
+                self._known.pop(old).user.clients.close()
             if key not in self._known:
                 return None
             self._known.move_to_end(key)
-            return self._known[key].visitor
+            return self._known[key].user
 
-    def _remember(self, key: bytes, visitor: Visitor) -> Visitor:
+    def _remember(self, key: bytes, user: AuthenticatedUser) -> AuthenticatedUser:
         with self._lock:
             # Another request with the same credentials may have been quicker.
-            known = self._known.setdefault(key, _Known(visitor, self._clock() + GOOD_S))
-            if len(self._known) > VISITORS_MAX:
-                self._known.popitem(last=False)[1].visitor.clients.close()
-            return known.visitor
+            known = self._known.setdefault(key, _CachedLogin(user, self._clock() + GOOD_S))
+            if len(self._known) > USERS_MAX:
+                self._known.popitem(last=False)[1].user.clients.close()
+            return known.user
 
-    def _log_in(self, credentials: Credentials) -> Visitor:
+    def _log_in(self, credentials: Credentials) -> AuthenticatedUser:
         offered = self.mechanisms()
         is_token = isinstance(credentials, Token)
         usable = [each for each in ((BEARER,) if is_token else WITH_PASSWORD) if each in offered]
@@ -163,11 +163,11 @@ class Logins:
                     client.view()
             except LoginRefusedError:
                 continue  # A user may have a password for one mechanism only.
-            return self._visitor_with(_name_of(credentials), settings)
+            return self._user_with(_name_of(credentials), settings)
         raise LoginRefusedError(f"The cluster does not accept this {'token' if is_token else 'user name and password'}")
 
-    def _visitor_with(self, name: str, settings: Settings) -> Visitor:
-        return Visitor(name, settings, Clients(lambda: Client(self._addresses, settings), self._clock))
+    def _user_with(self, name: str, settings: Settings) -> AuthenticatedUser:
+        return AuthenticatedUser(name, settings, ClientPool(lambda: Client(self._addresses, settings), self._clock))
 
     def _settings_with(self, login: _Login | None) -> Settings:
         return self._settings._replace(security=self._settings.security.with_login(login))

@@ -14,10 +14,10 @@ from client.errors import ClientError
 from client.escaping import escape_lines
 from client.settings import Settings
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
-class Surroundings(NamedTuple):
+class ServiceConfig(NamedTuple):
     addresses: Sequence[Address]
     """Of the cluster."""
     settings: Settings
@@ -38,7 +38,7 @@ class Service(NamedTuple):
     """Leaves the groups of the service. It blocks for a few seconds at most."""
 
 
-class OnDemand:
+class LazyService:
     """A service that is made at its first request, so that the others pay nothing for it."""
 
     def __init__(self, make: Callable[[], Service]) -> None:
@@ -46,7 +46,7 @@ class OnDemand:
         self._make = make
         self._service: Service | None = None
         self._under_way = 0
-        self.answered = 0
+        self.request_count = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._service is None:
@@ -56,14 +56,14 @@ class OnDemand:
             await self._service.app(scope, receive, send)
         finally:
             self._under_way -= 1
-            self.answered += 1
+            self.request_count += 1
 
     def _made(self) -> Service:
         try:
             return self._make()
         except ClientError as error:
             text = f"This service cannot start: {error}"
-            log.error("%s", escape_lines(text))
+            logger.error("%s", escape_lines(text))
             return Service(JSONResponse({"error_code": 500, "message": text}, 500))
 
     def is_busy(self) -> bool:

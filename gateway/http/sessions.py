@@ -20,7 +20,7 @@ IDLE_S: Final = 2 * 3600.0
 LIFE_S: Final = 12 * 3600.0
 ATTEMPTS_MAX: Final = 10
 ATTEMPTS_S: Final = 60.0
-GUESSERS_MAX: Final = 10_000
+SOURCES_MAX: Final = 10_000
 
 
 class _Session(NamedTuple, Generic[T]):
@@ -57,27 +57,27 @@ class Sessions(Generic[T]):
         self._sessions.pop(_key(token), None)
 
 
-class Attempts:
+class LoginRateLimiter:
     """Counts logins that have not succeeded: each guesser has ATTEMPTS_MAX in ATTEMPTS_S."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
-    def allow(self, guesser: str) -> bool:
+    def allow(self, source: str) -> bool:
         """Counts an attempt before it is checked, so that many at once gain nothing."""
         now_s = self._clock()
         while self._counts and now_s - next(iter(self._counts.values()))[0] >= ATTEMPTS_S:
             self._counts.popitem(last=False)
-        key = _key(guesser)
-        if key not in self._counts and len(self._counts) >= GUESSERS_MAX:
+        key = _key(source)
+        if key not in self._counts and len(self._counts) >= SOURCES_MAX:
             return False
         since_s, count = self._counts.get(key, (now_s, 0))
         self._counts[key] = (since_s, count + 1)
         return count < ATTEMPTS_MAX
 
-    def forgive(self, guesser: str) -> None:
-        self._counts.pop(_key(guesser), None)
+    def forgive(self, source: str) -> None:
+        self._counts.pop(_key(source), None)
 
 
 def _key(text: str) -> bytes:

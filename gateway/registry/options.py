@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from gateway.http.api import ApiError
-from gateway.registry.state.configuring import level_named
+from gateway.registry.state.configs import level_named
 from protocol.topic_names import topic_name_problem
 
 TOPIC_CONFIG: Final = "kafkastore.topic.config."

@@ -14,16 +14,16 @@ from urllib.parse import quote
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from gateway.http.api import NO_CONTENT, ApiError, Request, decoded
-from gateway.http.service import Surroundings
+from gateway.http.service import ServiceConfig
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
-from gateway.registry.calls.table import Row, Way
-from gateway.registry.cluster.ballots import Identity, identity_at
+from gateway.registry.calls.table import ExecutionMode, Route
 from gateway.registry.cluster.election import Election
-from gateway.registry.cluster.forwarding import FORWARDED, Errand, Forwarder
+from gateway.registry.cluster.election_protocol import Identity, identity_at
+from gateway.registry.cluster.forwarding import FORWARDED, ForwardedRequest, Forwarder
 from gateway.registry.cluster.freshness import WAIT_S, Freshness
 from gateway.registry.cluster.store import Store
-from gateway.registry.cluster.topic import Topic
-from gateway.registry.cluster.writer import Deposed, Writer
+from gateway.registry.cluster.topic import SchemasTopic
+from gateway.registry.cluster.writer import NotLeaderError, Writer
 from gateway.registry.options import Options
 from gateway.registry.state import errors
 from gateway.registry.state.records import Config, Outcome
@@ -40,12 +40,12 @@ _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
 
 class Registry:
-    def __init__(self, surroundings: Surroundings, options: Options) -> None:
+    def __init__(self, config: ServiceConfig, options: Options) -> None:
         """Raises ClientError."""
-        self._surroundings = surroundings
+        self._config = config
         self._options = options
         self._timeout_s = options.timeout_ms / 1000
-        own = identity_at(surroundings.url, options.is_eligible)
+        own = identity_at(config.url, options.is_eligible)
         defaults = Config(
             compatibility_level=options.level,
             validate_new_schemas=None if options.validates_new_schemas else False,
@@ -56,7 +56,7 @@ class Registry:
         self._freshness = Freshness(self._topic(WAIT_S), self._store)
         self._written = self._topic(REQUEST_S)
         self._writer = Writer(self._written, self._store, self._election.is_leader)
-        self._forwarder = Forwarder(own, surroundings.properties)
+        self._forwarder = Forwarder(own, config.properties)
         self._parsing = ThreadPoolExecutor(1, "registry-parser")
         self._writing = ThreadPoolExecutor(1, "registry-writer")
         self._forwarding = ThreadPoolExecutor(FORWARDERS, "registry-forwarder")
@@ -91,11 +91,11 @@ class Registry:
                     raise ApiError(errors.STORE_FAILED, f"The registry has not read {self._options.topic}: {cause}")
                 await asyncio.sleep(PAUSE_S)
 
-    async def answer(self, row: Row, request: Request) -> Any:
+    async def answer(self, row: Route, request: Request) -> Any:
         """Raises ApiError and ClientError."""
-        if row.way is not Way.LASTING:
+        if row.mode is not ExecutionMode.LASTING:
             with self._counted():
-                return await self._answer_fresh(row, request)
+                return await self._handle_fresh(row, request)
         try:
             return await self._read(row.answer, request)
         except ApiError as error:
@@ -105,24 +105,24 @@ class Registry:
             await self._freshness.ensure()
             return await self._read(row.answer, request)
 
-    async def _answer_fresh(self, row: Row, request: Request) -> Any:
-        body = b"" if row.way is Way.QUICK else await request.body()
+    async def _handle_fresh(self, row: Route, request: Request) -> Any:
+        body = b"" if row.mode is ExecutionMode.QUICK else await request.body()
         if not self._election.is_leader():
             await self._freshness.ensure()
-        if row.way is Way.QUICK:
+        if row.mode is ExecutionMode.QUICK:
             return await self._read(row.answer, request)
-        if row.way is Way.PARSING:
-            return await self._study(row.answer, request, body)
-        known = None if row.shortcut is None else await self._study(row.shortcut, request, body)
+        if row.mode is ExecutionMode.PARSING:
+            return await self._run_in_parser(row.answer, request, body)
+        known = None if row.shortcut is None else await self._run_in_parser(row.shortcut, request, body)
         return await self._change(row, request, body) if known is None else known
 
     async def _read(self, answer: Callable[[Call], Any], request: Request) -> Any:
         if request.text("format"):
-            return await self._study(answer, request, b"")
-        with self._store.glance:
+            return await self._run_in_parser(answer, request, b"")
+        with self._store.read_lock:
             return answer(Call(request, b"", self._store.state))
 
-    async def _study(self, answer: Callable[[Call], Any], request: Request, body: bytes) -> Any:
+    async def _run_in_parser(self, answer: Callable[[Call], Any], request: Request, body: bytes) -> Any:
         until_s = time.monotonic() + self._timeout_s
 
         def work() -> Any:
@@ -133,7 +133,7 @@ class Registry:
 
         return await asyncio.wrap_future(self._parsing.submit(work))
 
-    async def _change(self, row: Row, request: Request, body: bytes) -> Any:
+    async def _change(self, row: Route, request: Request, body: bytes) -> Any:
         """Makes the change here or at the leader, and outlasts an election."""
         until_s = time.monotonic() + self._timeout_s
         is_forwarded = request.header(FORWARDED).lower() == "true"
@@ -141,7 +141,7 @@ class Registry:
         while time.monotonic() < until_s:
             leader = self._election.leader()
             if leader is self._election.own:
-                with suppress(Deposed):
+                with suppress(NotLeaderError):
                     return await self._write(lambda state: row.answer(Call(request, body, state)), until_s)
             elif is_forwarded:
                 raise ApiError(errors.NO_LEADER, f"{self._election.own.url} is not the leader")
@@ -163,21 +163,21 @@ class Registry:
         return await asyncio.wrap_future(self._writing.submit(self._writer.write, decide, until_s))
 
     async def _forward(self, leader: Identity, request: Request, body: bytes, until_s: float) -> Any:
-        errand = _errand(request, body)
+        forwarded = _forwarded_request(request, body)
 
         def work() -> Any:
             # A leader that hangs has lost its place after one session.
             timeout_s = min(until_s - time.monotonic(), self._options.session_timeout_ms / 1000)
             if timeout_s <= 0:
                 raise ApiError(errors.TIMED_OUT, "Other changes have kept the leader busy: try again in a moment")
-            return self._forwarder.forward(leader, errand, timeout_s)
+            return self._forwarder.forward(leader, forwarded, timeout_s)
 
         answer = await asyncio.wrap_future(self._forwarding.submit(work))
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
         """Lets the leader undo rejected records now. If that fails, its next change does it."""
-        with self._store.glance:
+        with self._store.read_lock:
             has_repairs = bool(self._store.state.repairs())
         if has_repairs and self._election.is_leader():
             with suppress(RuntimeError):  # The registry is closing.
@@ -195,19 +195,19 @@ class Registry:
         finally:
             self._waiting -= 1
 
-    def _topic(self, request_s: float) -> Topic:
-        return Topic(self._connect(request_s), self._options)
+    def _topic(self, request_s: float) -> SchemasTopic:
+        return SchemasTopic(self._connect(request_s), self._options)
 
     def _connect(self, request_s: float) -> Client:
         api_s = max(request_s, self._timeout_s / 2)
-        settings = self._surroundings.settings._replace(
+        settings = self._config.settings._replace(
             client_id="barnabas-registry",
             request_timeout_s=request_s,
             api_timeout_s=api_s,
             contact_timeout_s=api_s,
             backoff_s=PAUSE_S,
         )
-        return Client(self._surroundings.addresses, settings)
+        return Client(self._config.addresses, settings)
 
 
 def _may_pass(problem: ClientError | None) -> bool:
@@ -224,10 +224,10 @@ def _is_once_only(request: Request) -> bool:
     return request.method == "DELETE" and not request.names.get("version", "1").isdecimal()
 
 
-def _errand(request: Request, body: bytes) -> Errand:
+def _forwarded_request(request: Request, body: bytes) -> ForwardedRequest:
     query = request.scope["query_string"]
     address = quote(request.scope["raw_path"] + (b"?" + query if query else b""), safe=punctuation)
-    return Errand(
+    return ForwardedRequest(
         request.method,
         address,
         None if request.method == "DELETE" else decoded(body, object),

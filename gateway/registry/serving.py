@@ -7,13 +7,13 @@ from typing import Any, Final
 
 from client.errors import ClientError, RefusedError
 from gateway.http.api import Api, ApiError, Request, Routes
+from gateway.http.authentication import HeaderAuthenticator
 from gateway.http.logins import Logins
-from gateway.http.service import Service, Surroundings
-from gateway.http.visitors import Visitors
+from gateway.http.service import Service, ServiceConfig
 from gateway.registry.calls.call import take_context
 from gateway.registry.calls.media import check_media, content_type
-from gateway.registry.calls.table import TABLE, Row, Way
-from gateway.registry.cluster.rights import Rights
+from gateway.registry.calls.table import TABLE, ExecutionMode, Route
+from gateway.registry.cluster.authorizer import Authorizer
 from gateway.registry.options import KEYS, options_of
 from gateway.registry.registry import Registry
 from gateway.registry.state import errors
@@ -26,41 +26,41 @@ BODY_BYTES_MAX: Final = 4 << 20
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
-def registry_of(surroundings: Surroundings) -> Service:
+def registry_of(config: ServiceConfig) -> Service:
     """Returns a registry that begins to read its topic and to join its group. Raises ClientError for a bad setting."""
-    door = _Door(surroundings)
-    return Service(Api(door.answer, content_type, body_bytes_max=BODY_BYTES_MAX, explain=_explained), close=door.close)
+    app = _RegistryApp(config)
+    return Service(Api(app.answer, content_type, body_bytes_max=BODY_BYTES_MAX, explain=_to_api_error), close=app.close)
 
 
-class _Door:
+class _RegistryApp:
     """Finds the route of a request, and lets it in if its visitor has the right."""
 
-    def __init__(self, surroundings: Surroundings) -> None:
-        self._options = options_of(surroundings.properties)
-        self._registry = Registry(surroundings, self._options)
-        logins = Logins(surroundings.addresses, surroundings.settings) if surroundings.has_logins else None
-        self._visitors = None if logins is None else Visitors(logins)
-        self._rights = Rights(self._options.topic)
-        rows = (*TABLE, Row("GET", "/v1/metadata/id", Way.LASTING, lambda call: self._cluster_ids()))
-        self._routes = Routes((row.method, row.pattern, partial(self._let_in, row)) for row in rows)
+    def __init__(self, config: ServiceConfig) -> None:
+        self._options = options_of(config.properties)
+        self._registry = Registry(config, self._options)
+        logins = Logins(config.addresses, config.settings) if config.has_logins else None
+        self._authenticator = None if logins is None else HeaderAuthenticator(logins)
+        self._authorizer = Authorizer(self._options.topic)
+        rows = (*TABLE, Route("GET", "/v1/metadata/id", ExecutionMode.LASTING, lambda call: self._cluster_ids()))
+        self._routes = Routes((row.method, row.pattern, partial(self._authorize_and_run, row)) for row in rows)
         self._registry.start()
 
     def close(self) -> None:
         self._registry.close()
-        if self._visitors is not None:
-            self._visitors.close()
+        if self._authenticator is not None:
+            self._authenticator.close()
 
     async def answer(self, request: Request) -> Any:
         check_media(request)
         take_context(request)
         return await self._routes(request)
 
-    async def _let_in(self, row: Row, request: Request) -> Any:
-        visitor = None if self._visitors is None else await self._visitors.of(request)
+    async def _authorize_and_run(self, row: Route, request: Request) -> Any:
+        user = None if self._authenticator is None else await self._authenticator.of(request)
         await self._registry.loaded()
-        if visitor is not None:
-            await self._rights.check(visitor, row.way is Way.CHANGING)
-        if row.way is Way.CHANGING and request.path[0] == "mode" and not self._options.has_mutable_modes:
+        if user is not None:
+            await self._authorizer.check(user, row.mode is ExecutionMode.CHANGING)
+        if row.mode is ExecutionMode.CHANGING and request.path[0] == "mode" and not self._options.has_mutable_modes:
             raise ApiError(errors.NOT_PERMITTED, "Mode changes are not allowed: the registry has mode.mutability=false")
         return await self._registry.answer(row, request)
 
@@ -69,7 +69,7 @@ class _Door:
         return {"scope": {"path": [], "clusters": clusters}, "id": self._registry.cluster_id}
 
 
-def _explained(error: ClientError) -> ApiError:
+def _to_api_error(error: ClientError) -> ApiError:
     if isinstance(error, RefusedError) and error.code in _TOO_LARGE:
         return ApiError(errors.TOO_LARGE, "The schema is too large for the topic: raise its max.message.bytes")
     return ApiError(errors.STORE_FAILED, f"The registry cannot use the cluster: {error}")

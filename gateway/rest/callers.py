@@ -18,10 +18,10 @@ from client.schemas.cache import Cache
 from client.schemas.registry import Registry
 from client.settings import Settings
 from gateway.http.api import ApiError, Request, decoded
-from gateway.http.clients import Clients
-from gateway.http.logins import Logins, Visitor
-from gateway.http.service import Surroundings
-from gateway.http.visitors import Visitors
+from gateway.http.authentication import HeaderAuthenticator
+from gateway.http.clients import ClientPool
+from gateway.http.logins import AuthenticatedUser, Logins
+from gateway.http.service import ServiceConfig
 from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
 from gateway.rest.settings import ProxySettings
 from gateway.rest.subjects import Subjects
@@ -44,10 +44,10 @@ class _Kept(NamedTuple):
 
 
 class Caller:
-    def __init__(self, owner: str, visitor: Visitor, kept: _Kept, settings: ProxySettings) -> None:
+    def __init__(self, owner: str, user: AuthenticatedUser, kept: _Kept, settings: ProxySettings) -> None:
         self.owner = owner
         """The same for all requests of a user, also after a new password or token."""
-        self.visitor = visitor
+        self.user = user
         self._kept = kept
         self._settings = settings
 
@@ -61,7 +61,7 @@ class Caller:
     @contextmanager
     def client(self) -> Iterator[Client]:
         """Lends a client with the caller's login. Raises ClientError if none comes free."""
-        with self.visitor.clients.lend() as client:
+        with self.user.clients.lend() as client:
             try:
                 yield client
                 return
@@ -103,27 +103,27 @@ class Call(NamedTuple):
 
 
 class Callers:
-    def __init__(self, surroundings: Surroundings, settings: ProxySettings) -> None:
+    def __init__(self, config: ServiceConfig, settings: ProxySettings) -> None:
         """Raises ClientError for bad properties."""
-        own = _impatient(surroundings.settings, settings.cluster_timeout_ms / 1000)
+        own = _with_timeout(config.settings, settings.cluster_timeout_ms / 1000)
         self._settings = settings
-        self._url = surroundings.url
-        self._is_url_fixed = any(surroundings.properties.get(key, "").strip() for key in ADVERTISING)
-        self._access = access_of(surroundings.properties)
-        self._anyone = Visitor("", own, Clients(lambda: Client(surroundings.addresses, own)))
-        self._visitors = Visitors(Logins(surroundings.addresses, own)) if surroundings.has_logins else None
+        self._url = config.url
+        self._is_url_fixed = any(config.properties.get(key, "").strip() for key in ADVERTISING)
+        self._access = access_of(config.properties)
+        self._anyone = AuthenticatedUser("", own, ClientPool(lambda: Client(config.addresses, own)))
+        self._authenticator = HeaderAuthenticator(Logins(config.addresses, own)) if config.has_logins else None
         self._kept: Cache[str, _Kept] = Cache(CALLERS_MAX)
 
     async def of(self, request: Request) -> Caller:
         """Raises ApiError without a good login, where one is needed."""
-        if self._visitors is None:
+        if self._authenticator is None:
             return Caller("", self._anyone, self._kept_for("", None), self._settings)
-        visitor = await self._visitors.of(request)
+        user = await self._authenticator.of(request)
         header = request.header("authorization").strip()
         key = sha256(header.encode()).hexdigest()
         # A token's subject need not be the user of the same name.
-        owner = key if visitor.name == OPAQUE else f"{header.partition(' ')[0].lower()} {visitor.name}"
-        return Caller(owner, visitor, self._kept_for(key, header), self._settings)
+        owner = key if user.name == OPAQUE else f"{header.partition(' ')[0].lower()} {user.name}"
+        return Caller(owner, user, self._kept_for(key, header), self._settings)
 
     def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
         """Returns a handler that runs this one on a thread, with a client of the caller."""
@@ -145,8 +145,8 @@ class Callers:
 
     def close(self) -> None:
         self._anyone.clients.close()
-        if self._visitors is not None:
-            self._visitors.close()
+        if self._authenticator is not None:
+            self._authenticator.close()
         for kept in self._kept.values():
             if kept.subjects is not None:
                 kept.subjects.serde.registry.close()
@@ -161,7 +161,7 @@ class Callers:
         return kept
 
 
-def _impatient(settings: Settings, timeout_s: float) -> Settings:
+def _with_timeout(settings: Settings, timeout_s: float) -> Settings:
     return settings._replace(
         request_timeout_s=min(settings.request_timeout_s, timeout_s),
         api_timeout_s=timeout_s,

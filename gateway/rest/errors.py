@@ -44,7 +44,7 @@ KAFKA_ERROR: Final = 50002
 KAFKA_RETRIABLE_ERROR: Final = 50003
 
 
-class UnreadableRecord(ClientError):
+class UnreadableRecordError(ClientError):
     """A stored value is not in the format of its consumer."""
 
 
@@ -53,7 +53,7 @@ _OF_KINDS: Final = {
     NoSuchPartitionError: PARTITION_NOT_FOUND,
     IllegalStateError: ILLEGAL_STATE,
     SerializationError: BAD_REQUEST,
-    UnreadableRecord: DESERIALIZATION_FAILED,
+    UnreadableRecordError: DESERIALIZATION_FAILED,
     UnusableSchemaError: INVALID_SCHEMA,
     RegistryUnavailableError: KAFKA_RETRIABLE_ERROR,
 }
@@ -92,7 +92,7 @@ _OF_CLUSTER: Final[dict[int, int]] = {
 }
 
 
-def explained(error: ClientError) -> ApiError:
+def to_api_error(error: ClientError) -> ApiError:
     """Returns the answer in version 2."""
     if isinstance(error, RegistryRefusedError):
         code = _OF_REGISTRY.get(error.status, INVALID_SCHEMA if error.status < 500 else KAFKA_RETRIABLE_ERROR)
@@ -103,8 +103,8 @@ def explained(error: ClientError) -> ApiError:
     return ApiError(code, str(error)) if code else error_of(error)
 
 
-def explained_v3(error: ClientError) -> ApiError:
-    answer = explained(error)
-    if answer.code in (TOPIC_NOT_FOUND, PARTITION_NOT_FOUND):
-        return ApiError(UNKNOWN_TOPIC_OR_PARTITION, str(answer))
-    return answer
+def to_api_error_v3(error: ClientError) -> ApiError:
+    response = to_api_error(error)
+    if response.code in (TOPIC_NOT_FOUND, PARTITION_NOT_FOUND):
+        return ApiError(UNKNOWN_TOPIC_OR_PARTITION, str(response))
+    return response

@@ -32,16 +32,16 @@ JOINING_S: Final = 5.0
 """Beyond its timeout a request waits so long for a consumer that joins its group. Kafka delays a new group by 3 s."""
 CLOSE_S: Final = 3.0
 
-_log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
-class Name(NamedTuple):
+class InstanceKey(NamedTuple):
     owner: str
     group: str
     instance: str
 
 
-class Reading(NamedTuple):
+class PollSettings(NamedTuple):
     """How an instance answers requests for records."""
 
     format: str
@@ -54,7 +54,7 @@ def not_found() -> ApiError:
 
 
 class Instance:
-    def __init__(self, consumer: Consumer, reading: Reading, idle_s: float, on_end: Callable[[], None]) -> None:
+    def __init__(self, consumer: Consumer, reading: PollSettings, idle_s: float, on_end: Callable[[], None]) -> None:
         self.reading = reading
         self.turn = asyncio.Lock()
         """A request for records holds it until it has delivered them."""
@@ -92,7 +92,7 @@ class Instance:
         try:
             return await asyncio.wait_for(asyncio.wrap_future(self.submit(job)), JOB_S)
         except TimeoutError:
-            cause = self.consumer.trouble or "its group is still rebalancing"
+            cause = self.consumer.last_error or "its group is still rebalancing"
             raise ApiError(KAFKA_RETRIABLE_ERROR, f"The consumer has not answered in {JOB_S:g} s: {cause}") from None
 
     def end(self) -> None:
@@ -106,7 +106,7 @@ class Instance:
             while self._step():
                 pass
         except Exception:
-            _log.exception("A consumer has failed")
+            logger.exception("A consumer has failed")
         finally:
             self.is_ending = True
             try:
@@ -137,28 +137,28 @@ class Instance:
 class Instances:
     def __init__(self, settings: ProxySettings) -> None:
         self._settings = settings
-        self._named: dict[Name, Instance] = {}
-        self._alive: dict[object, tuple[Name, Instance]] = {}
+        self._named: dict[InstanceKey, Instance] = {}
+        self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
         """An instance that is ending still counts here, and its name is free."""
         self._lock = threading.Lock()
 
     def __len__(self) -> int:
         return len(self._alive)
 
-    def create(self, name: Name, consumer: Consumer, reading: Reading) -> None:
+    def create(self, name: InstanceKey, consumer: Consumer, reading: PollSettings) -> None:
         """Raises ApiError."""
         key = object()
         with self._lock:
             if name in self._named and not self._named[name].is_ending:
                 text = "Consumer with specified consumer ID already exists in the specified consumer group."
                 raise ApiError(CONSUMER_EXISTS, text)
-            self._check_room(name.owner)
+            self._check_capacity(name.owner)
             idle_s = self._settings.instance_timeout_ms / 1000
             instance = Instance(consumer, reading, idle_s, lambda: self._forget(key))
             instance.start()
             self._named[name], self._alive[key] = instance, (name, instance)
 
-    def get(self, name: Name) -> Instance:
+    def get(self, name: InstanceKey) -> Instance:
         """Raises ApiError."""
         instance = self._named.get(name)
         if instance is None or instance.is_ending:
@@ -175,7 +175,7 @@ class Instances:
             with suppress(TimeoutError):
                 instance.ended.result(max(deadline - time.monotonic(), 0.0))
 
-    def _check_room(self, owner: str) -> None:
+    def _check_capacity(self, owner: str) -> None:
         limit = self._settings.instances_max
         remedy = "delete one, or raise consumer.instances.max"
         if len(self._alive) >= limit:

@@ -8,10 +8,10 @@ from typing import Any, Final
 from client.errors import ClientError
 from gateway.http.api import Api, Request, Routes
 from gateway.http.media import not_acceptable
-from gateway.http.service import Service, Surroundings
+from gateway.http.service import Service, ServiceConfig
 from gateway.rest import settings
 from gateway.rest.callers import ADVERTISING, Callers
-from gateway.rest.errors import explained, explained_v3
+from gateway.rest.errors import to_api_error, to_api_error_v3
 from gateway.rest.formats import V2, takes_json
 from gateway.rest.v2 import produce
 from gateway.rest.v2 import topics as v2_topics
@@ -22,11 +22,11 @@ from gateway.rest.v3.resources import CLUSTER, in_cluster
 KEYS: Final = (*settings.KEYS, *ADVERTISING)
 
 
-def rest_proxy_of(surroundings: Surroundings) -> Service:
+def rest_proxy_of(config: ServiceConfig) -> Service:
     """Returns at once: the first request connects to the cluster. Raises ClientError for bad properties."""
-    own = settings.proxy_settings(surroundings.properties)
-    callers = Callers(surroundings, own)
-    consumers = ConsumerCalls(callers, surroundings.addresses, own)
+    own = settings.proxy_settings(config.properties)
+    callers = Callers(config, own)
+    consumers = ConsumerCalls(callers, config.addresses, own)
     routes = Routes(consumers.table())
     for method, path, handler in (*v2_topics.CALLS, *produce.CALLS, ("GET", "/v3/clusters", clusters.clusters)):
         routes.add(method, path, callers.blocking(handler))
@@ -40,7 +40,7 @@ def rest_proxy_of(surroundings: Surroundings) -> Service:
         try:
             return await routes(request)
         except ClientError as error:
-            raise (explained_v3 if _is_v3(request) else explained)(error) from None
+            raise (to_api_error_v3 if _is_v3(request) else to_api_error)(error) from None
 
     def close() -> None:
         consumers.instances.close()

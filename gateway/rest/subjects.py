@@ -23,7 +23,7 @@ RECORD_NAME: Final = "RECORD_NAME"
 TOPIC_RECORD_NAME: Final = "TOPIC_RECORD_NAME"
 
 
-class Choice(NamedTuple):
+class SchemaSelector(NamedTuple):
     topic: str
     part: str
     """`key` or `value`."""
@@ -34,7 +34,7 @@ class Choice(NamedTuple):
     strategy: str = TOPIC_NAME
 
 
-class Chosen(NamedTuple):
+class ResolvedSchema(NamedTuple):
     subject: str
     version: int
     id: int
@@ -46,15 +46,15 @@ class Subjects:
         self.serde = Serde(registry, avro_json=True)
         self._registry = registry
         self._clock = clock
-        self._chosen: Cache[Choice, tuple[float, Chosen]] = Cache(CACHED_CHARACTERS)
+        self._chosen: Cache[SchemaSelector, tuple[float, ResolvedSchema]] = Cache(CACHED_CHARACTERS)
 
-    def chosen(self, choice: Choice) -> Chosen:
+    def chosen(self, choice: SchemaSelector) -> ResolvedSchema:
         """Registers a schema that is given as text. Raises ApiError, or the errors of the registry."""
         known = self._chosen.get(choice)
         if known is not None and self._clock() < known[0]:
             return known[1]
         found = self._asked(choice)
-        chosen = Chosen(found.subject, found.version, found.id, found.schema_type)
+        chosen = ResolvedSchema(found.subject, found.version, found.id, found.schema_type)
         if choice.schema_id or choice.definition or (choice.version or 0) > 0:
             weight = LEAST_WEIGHT + len(choice.definition.schema if choice.definition else "")
             self._chosen.put(choice, (self._clock() + CACHED_S, chosen), weight)
@@ -69,7 +69,7 @@ class Subjects:
                 raise
             raise SerializationError(f"the registry has no schema {schema_id_in(data)}") from None
 
-    def _asked(self, choice: Choice) -> Version:
+    def _asked(self, choice: SchemaSelector) -> Version:
         definition = choice.definition if choice.schema_id is None else self._registry.definition(choice.schema_id)
         subject = choice.subject or self._subject(choice, definition)
         if definition is None:
@@ -84,7 +84,7 @@ class Subjects:
             )
         return found
 
-    def _subject(self, choice: Choice, definition: Definition | None) -> str:
+    def _subject(self, choice: SchemaSelector, definition: Definition | None) -> str:
         if choice.strategy == TOPIC_NAME:
             return f"{choice.topic}-{choice.part}"
         name = None if definition is None else self._registry.parsed(definition).name

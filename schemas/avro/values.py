@@ -151,16 +151,16 @@ class _Encoder:
             bare.sort(key=lambda attempt: len(union.members[attempt[0]].fields) > len(value))
         tagged = _tagged(union, value)
         start = len(self.out)
-        misfits = []
+        mismatches = []
         for index, inner in tagged + bare if self._avro_json else bare + tagged:
             try:
                 self._long(index)
                 return self.write(union.members[index], inner, depth)
             except MismatchError as misfit:
                 del self.out[start:]
-                misfits.append((inner is not value, len(misfit.steps), misfit))
-        if len(misfits) == 1 or any(named or steps for named, steps, _ in misfits):
-            raise max(misfits, key=lambda each: each[:2])[2]
+                mismatches.append((inner is not value, len(misfit.steps), misfit))
+        if len(mismatches) == 1 or any(named or steps for named, steps, _ in mismatches):
+            raise max(mismatches, key=lambda each: each[:2])[2]
         raise MismatchError(f"fits no branch of {union}", value)
 
 

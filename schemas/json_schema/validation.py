@@ -190,13 +190,13 @@ class _Validation:
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)
         for schema in schemas:
-            misfit = self._attempt(schema, value, seen)
-            if misfit is None:
+            mismatch = self._attempt(schema, value, seen)
+            if mismatch is None:
                 fitting += 1
                 if fitting == enough:
                     break
-            elif len(misfit.steps) > len(farthest.steps):
-                farthest = misfit
+            elif len(mismatch.steps) > len(farthest.steps):
+                farthest = mismatch
         if not fitting:
             raise farthest
         return fitting

@@ -18,7 +18,7 @@ from client.settings import Settings
 from client.topics import NewTopic, create_topic, topic_names
 from client.users import NewPassword, alter_passwords
 from gateway.http import logins as module
-from gateway.http.logins import GOOD_S, Credentials, Logins, Password, Token, Visitor
+from gateway.http.logins import GOOD_S, AuthenticatedUser, Credentials, Logins, Password, Token
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.sasl.scram import MECHANISMS
 from tests.console.conftest import Served
@@ -44,7 +44,7 @@ def node(served: Served) -> Iterator[Secured]:
 
 def _is_accepted(logins: Logins, credentials: Credentials) -> bool:
     try:
-        logins.visitor(credentials)
+        logins.authenticate(credentials)
     except LoginRefusedError:
         return False
     return True
@@ -57,8 +57,8 @@ def _token(subject: str, seconds: int = 600) -> Token:
     )
 
 
-def _topics_of(visitor: Visitor) -> list[str]:
-    with visitor.clients.lend() as client:
+def _topics_of(user: AuthenticatedUser) -> list[str]:
+    with user.clients.lend() as client:
         return list(topic_names(client))
 
 
@@ -76,15 +76,15 @@ def test_each_kind_of_user_gets_in_and_has_only_its_own_rights(node: Secured) ->
         create_topic(node.admin, NewTopic(name, 1))
         entry = Entry(f"User:{name}", "*", Operation.READ, Permission.ALLOW)
         create_acls(node.admin, Pattern(ResourceType.TOPIC, name, PatternType.LITERAL), [entry])
-        visitor = logins.visitor(credentials)
-        assert visitor.name == name
-        assert wait_until(lambda: _topics_of(visitor)) == [name]  # noqa: B023
+        user = logins.authenticate(credentials)
+        assert user.name == name
+        assert wait_until(lambda: _topics_of(user)) == [name]  # noqa: B023
     logins.close()
 
 
 def test_wrong_credentials_are_refused_also_after_the_right_ones(node: Secured) -> None:
     logins = Logins(node.addresses, WITHOUT_CREDENTIALS)
-    logins.visitor(Password(PLAIN_USER, PLAIN_PASSWORD))
+    logins.authenticate(Password(PLAIN_USER, PLAIN_PASSWORD))
     wrongs: tuple[Credentials, ...] = (
         *(Password(PLAIN_USER, each) for each in ("", "x", f"{PLAIN_PASSWORD}\0", "\udcff", "x" * 100_000)),
         *(Password("", "x"), Password("nobody", PLAIN_PASSWORD), Password(f"\0{PLAIN_USER}", PLAIN_PASSWORD)),
@@ -99,29 +99,29 @@ def test_a_changed_password_ends_a_login(node: Secured) -> None:
     now_s = 0.0
     logins = Logins(node.addresses, WITHOUT_CREDENTIALS, lambda: now_s)
     node.set_password("dora", "old")
-    first = logins.visitor(Password("dora", "old"))
+    first = logins.authenticate(Password("dora", "old"))
     node.set_password("dora", "new")
-    assert logins.visitor(Password("dora", "old")) is first
+    assert logins.authenticate(Password("dora", "old")) is first
     now_s = GOOD_S
     assert not _is_accepted(logins, Password("dora", "old"))
 
 
-def test_the_least_recent_visitor_makes_room(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "VISITORS_MAX", 2)
+def test_the_least_recent_login_is_evicted(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "USERS_MAX", 2)
     logins = Logins(node.addresses, WITHOUT_CREDENTIALS)
     one, two, three = map(_token, "123")
-    first, second = logins.visitor(one), logins.visitor(two)
-    logins.visitor(one)
-    logins.visitor(three)
-    assert logins.visitor(one) is first and logins.visitor(two) is not second
+    first, second = logins.authenticate(one), logins.authenticate(two)
+    logins.authenticate(one)
+    logins.authenticate(three)
+    assert logins.authenticate(one) is first and logins.authenticate(two) is not second
 
 
 def test_a_cluster_that_cannot_check_a_login_lets_nobody_in(node: Secured) -> None:
     anybody = Password("anybody", "anything")
     open_listener = [next(iter(node.admin.view().nodes.values())).address]
     with pytest.raises(ClientError, match="takes no logins"):
-        Logins(open_listener, Settings()).visitor(anybody)
+        Logins(open_listener, Settings()).authenticate(anybody)
     with pytest.raises(LoginRefusedError, match="takes no password"):
-        Logins(open_listener, WITHOUT_CREDENTIALS).visitor(anybody)
+        Logins(open_listener, WITHOUT_CREDENTIALS).authenticate(anybody)
     with pytest.raises(UnreachableError):
-        Logins(parse_addresses(f"127.0.0.1:{free_ports(1)[0]}"), WITHOUT_CREDENTIALS).visitor(anybody)
+        Logins(parse_addresses(f"127.0.0.1:{free_ports(1)[0]}"), WITHOUT_CREDENTIALS).authenticate(anybody)

@@ -13,12 +13,12 @@ from client.client import Client
 from client.produce import write_record
 from gateway.registry.cluster import writer
 from gateway.registry.cluster.store import Store
-from gateway.registry.cluster.topic import Topic
+from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.options import Options
-from gateway.registry.state.deleting import delete_subject
-from gateway.registry.state.drafts import Offer
-from gateway.registry.state.records import Change, Config, Outcome, Version, change, schema_key
-from gateway.registry.state.registering import register
+from gateway.registry.state.deletion import delete_subject
+from gateway.registry.state.drafts import RegisterSchemaRequest
+from gateway.registry.state.records import Config, Outcome, TopicRecord, Version, change, schema_key
+from gateway.registry.state.registration import register
 from gateway.registry.state.state import State
 from protocol.ids import TopicPartition
 from protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
@@ -35,7 +35,7 @@ class Side:
     """A registry that believes it leads."""
 
     def __init__(self, stack: ExitStack, bootstrap: str, topic: str) -> None:
-        read, written = (Topic(Client(parse_addresses(bootstrap)), Options(topic)) for _ in range(2))
+        read, written = (SchemasTopic(Client(parse_addresses(bootstrap)), Options(topic)) for _ in range(2))
         self.store = Store(read, lambda: State(Config(compatibility_level="NONE")), lambda: None)
         self.store.start()
         stack.callback(self.store.stop)
@@ -48,7 +48,7 @@ class Side:
         left = [] if meanwhile is None else [meanwhile]
 
         def decide(state: State) -> Outcome[Version]:
-            outcome = register(state, subject, Offer(schema), False)
+            outcome = register(state, subject, RegisterSchemaRequest(schema), False)
             if left:
                 left.pop()()
             return outcome
@@ -94,7 +94,7 @@ def test_the_broker_appends_nothing_of_a_deposed_leader(new_side: Callable[[], S
     fixed = '{{"type":"fixed","name":"F","size":{}}}'.format
     result = deposed.register("a", INT, lambda: [elected.register("a", fixed(size)) for size in range(others)])
     assert result == (others + 1, others + 1)
-    assert deposed.store.place.offset == others + 1
+    assert deposed.store.position.offset == others + 1
     assert elected.all() == [*(("a", n + 1, n + 1, fixed(n)) for n in range(others)), ("a", *result, INT)]
 
 
@@ -117,7 +117,7 @@ def test_the_record_of_a_foreign_leader_wins(
 def test_a_change_may_be_larger_than_a_batch(new_side: Callable[[], Side]) -> None:
     side, name = new_side(), "s" * 4000
     versions = [Version(subject=name, version=number, id=1, schema=INT, deleted=True) for number in range(1, 300)]
-    changes: list[Change] = [change(schema_key(each), each) for each in versions]
+    changes: list[TopicRecord] = [change(schema_key(each), each) for each in versions]
     until_s = time.monotonic() + WITH_PROCESSES_S
     side.writer.write(lambda state: Outcome(None, changes), until_s)
     assert len(side.writer.write(lambda state: delete_subject(state, name, True), until_s)) == len(versions)

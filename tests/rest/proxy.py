@@ -16,7 +16,7 @@ from client.addresses import parse_addresses
 from client.schemas.access import basic
 from client.settings import Settings
 from gateway.http.server import Listener, Server, listen
-from gateway.http.service import Service, Surroundings
+from gateway.http.service import Service, ServiceConfig
 from gateway.rest.formats import V2, content_type_of
 from gateway.rest.serving import rest_proxy_of
 from tests.support.kafka_commands import started
@@ -174,7 +174,7 @@ def proxy_here(bootstrap: str, properties: Mapping[str, str]) -> Iterator[tuple[
     """A proxy on a thread of this process."""
     bound = listen("127.0.0.1", 0)
     proxy = Proxy(bound.getsockname()[1], bootstrap)
-    service = rest_proxy_of(Surroundings(parse_addresses(bootstrap), Settings(), proxy.url, properties))
+    service = rest_proxy_of(ServiceConfig(parse_addresses(bootstrap), Settings(), proxy.url, properties))
     server = Server(Listener(bound, service.app))
     thread = threading.Thread(target=server.run, args=([bound],))
     thread.start()

@@ -11,31 +11,31 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from client.errors import ClientError
-from gateway.console.asked import Asked
-from gateway.console.changes.change import Change
-from gateway.console.pages import Pages, go_on
+from gateway.console.changes.change import FormAction
+from gateway.console.pages import Pages, redirect_after_change
 from gateway.console.problems import text_of
+from gateway.console.request_context import RequestContext
 from gateway.http.forms import form_of
 
 REFUSED: Final = 400
 
 
-def route_of(change: Change, pages: Pages) -> Route:
+def route_of(change: FormAction, pages: Pages) -> Route:
     def ask(request: Request, filled: Mapping[str, str], problem: str = "") -> Response:
-        with Asked(request, filled) as asked:
-            values = change.ask(asked)
+        with RequestContext(request, filled) as context:
+            values = change.ask(context)
         status = REFUSED if problem else 200
-        return pages.show(request, change.template, status, fields=asked.fields, problem=problem, **values)
+        return pages.show(request, change.template, status, fields=context.fields, problem=problem, **values)
 
     def do(request: Request, filled: Mapping[str, str]) -> Response:
-        asked = Asked(request, filled)
+        context = RequestContext(request, filled)
         try:
-            with asked:
-                address = change.do(asked)
+            with context:
+                address = change.do(context)
         except ClientError as error:
-            return ask(request, filled, text_of(error, asked.site.user))
-        asked.site.looks.refresh()
-        return go_on(address, change.done)
+            return ask(request, filled, text_of(error, context.user_context.user))
+        context.user_context.poller.refresh()
+        return redirect_after_change(address, change.done)
 
     async def handle(request: Request) -> Response:
         filled = await form_of(request) if request.method == "POST" else {}

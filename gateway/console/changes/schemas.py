@@ -8,8 +8,8 @@ from typing import Any, Final
 from client.errors import ClientError
 from client.schemas.errors import RegistryRefusedError
 from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference, Registry
-from gateway.console.asked import Asked, Fields
 from gateway.console.pages import address
+from gateway.console.request_context import Fields, RequestContext
 from gateway.console.views.lists import int_of
 from gateway.console.views.schemas import changed_lines, level_of, spread
 from schemas.levels import Level
@@ -17,9 +17,9 @@ from schemas.levels import Level
 TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
 
 
-def draft(asked: Asked) -> Mapping[str, Any]:
+def draft(context: RequestContext) -> Mapping[str, Any]:
     """Returns the form, with the subject's latest schema at first, and with the verdict after the button `check`."""
-    registry, fields = asked.serde.registry, asked.fields
+    registry, fields = context.serde.registry, context.fields
     found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
     if "check" in fields:
         try:
@@ -50,9 +50,9 @@ def _checked(registry: Registry, subject: str, definition: Definition) -> dict[s
     return {"verdict": "The schema is compatible with the subject.", "lines": list(changed_lines(latest, definition))}
 
 
-def register(asked: Asked) -> str:
-    subject = _subject(asked.fields)
-    asked.serde.registry.register(subject, _definition(asked.fields))
+def register(context: RequestContext) -> str:
+    subject = _subject(context.fields)
+    context.serde.registry.register(subject, _definition(context.fields))
     return address("/schema", {"subject": subject})
 
 
@@ -75,28 +75,32 @@ def _reference(line: str) -> Reference:
     return Reference(name.strip(), subject.strip(), int(version))
 
 
-def level(asked: Asked) -> Mapping[str, Any]:
+def level(context: RequestContext) -> Mapping[str, Any]:
     """Without a subject it is the level of the whole registry."""
-    registry = asked.serde.registry
-    return {"own": registry.level(asked.fields["subject"] or None), "usual": level_of(registry, None), "levels": Level}
+    registry = context.serde.registry
+    return {
+        "own": registry.level(context.fields["subject"] or None),
+        "usual": level_of(registry, None),
+        "levels": Level,
+    }
 
 
-def set_level(asked: Asked) -> str:
-    registry, subject = asked.serde.registry, asked.fields["subject"] or None
-    if asked.fields["level"]:
-        registry.set_level(asked.fields["level"], subject)
+def set_level(context: RequestContext) -> str:
+    registry, subject = context.serde.registry, context.fields["subject"] or None
+    if context.fields["level"]:
+        registry.set_level(context.fields["level"], subject)
     elif subject is not None and registry.level(subject) is not None:
         registry.unset_level(subject)
     return "/schemas" if subject is None else address("/schema", {"subject": subject})
 
 
-def doomed(asked: Asked) -> Mapping[str, Any]:
-    return {"versions": asked.serde.registry.versions(asked.fields["subject"] or _subject(asked.fields))}
+def deletion_form(context: RequestContext) -> Mapping[str, Any]:
+    return {"versions": context.serde.registry.versions(context.fields["subject"] or _subject(context.fields))}
 
 
-def delete(asked: Asked) -> str:
+def delete(context: RequestContext) -> str:
     """Deletes a version, or without one the subject. A permanent deletion has to follow a soft one."""
-    registry, fields = asked.serde.registry, asked.fields
+    registry, fields = context.serde.registry, context.fields
     subject, version = fields["subject"] or _subject(fields), fields["version"]
     has_others = bool(version) and len(registry.versions(subject)) > 1
     for permanent in (False, True) if fields["permanent"] else (False,):

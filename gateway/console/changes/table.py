@@ -4,36 +4,36 @@ from __future__ import annotations
 
 from typing import Final
 
-from gateway.console.changes import groups, quotas, records, rights, schemas, topics, transactions, users
-from gateway.console.changes.change import Change, nothing
+from gateway.console.changes import acls, groups, quotas, records, schemas, topics, transactions, users
+from gateway.console.changes.change import FormAction, no_context
 from gateway.console.views.topics import one_topic, with_readers
 from gateway.console.views.transactions import one_transaction
 
 CHANGES: Final = (
-    Change("/new-topic", "topics/new.html", nothing, topics.create, "created"),
-    Change("/topics/{topic}/delete", "topics/delete.html", with_readers, topics.delete_topic, "deleted"),
-    Change("/topics/{topic}/empty", "topics/empty.html", with_readers, topics.empty, "deleted"),
-    Change("/topics/{topic}/extend", "topics/extend.html", one_topic, topics.extend, "saved"),
-    Change("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
-    Change("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
-    Change("/group/offsets", "groups/offsets.html", groups.planned, groups.set_offsets, "saved"),
-    Change("/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted"),
-    Change("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved"),
-    Change("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),
-    Change("/schema/delete", "schemas/delete.html", schemas.doomed, schemas.delete, "deleted"),
-    Change("/transaction/abort", "transactions/abort.html", one_transaction, transactions.abort, "aborted"),
-    Change(
+    FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created"),
+    FormAction("/topics/{topic}/delete", "topics/delete.html", with_readers, topics.delete_topic, "deleted"),
+    FormAction("/topics/{topic}/empty", "topics/empty.html", with_readers, topics.empty, "deleted"),
+    FormAction("/topics/{topic}/extend", "topics/extend.html", one_topic, topics.extend, "saved"),
+    FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
+    FormAction("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
+    FormAction("/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved"),
+    FormAction("/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted"),
+    FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved"),
+    FormAction("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),
+    FormAction("/schema/delete", "schemas/delete.html", schemas.deletion_form, schemas.delete, "deleted"),
+    FormAction("/transaction/abort", "transactions/abort.html", one_transaction, transactions.abort, "aborted"),
+    FormAction(
         "/transactions/hanging/abort",
         "transactions/abort_hanging.html",
         transactions.one_hanging,
         transactions.abort_hanging,
         "aborted",
     ),
-    Change("/access/users/new", "access/password.html", nothing, users.create, "created"),
-    Change("/access/users/password", "access/password.html", users.one_user, users.change_password, "saved"),
-    Change("/access/users/delete", "access/delete_user.html", users.one_user, users.delete, "deleted"),
-    Change("/access/rights/new", "access/new_right.html", rights.choices, rights.create, "created"),
-    Change("/access/rights/delete", "access/delete_right.html", rights.one_right, rights.delete, "deleted"),
-    Change("/access/quotas/set", "access/set_quota.html", quotas.choices, quotas.set_quota, "saved"),
-    Change("/access/quotas/delete", "access/delete_quota.html", quotas.one_quota, quotas.delete, "deleted"),
+    FormAction("/access/users/new", "access/password.html", no_context, users.create, "created"),
+    FormAction("/access/users/password", "access/password.html", users.one_user, users.change_password, "saved"),
+    FormAction("/access/users/delete", "access/delete_user.html", users.one_user, users.delete, "deleted"),
+    FormAction("/access/rights/new", "access/new_acl.html", acls.choices, acls.create, "created"),
+    FormAction("/access/rights/delete", "access/delete_acl.html", acls.one_acl, acls.delete, "deleted"),
+    FormAction("/access/quotas/set", "access/set_quota.html", quotas.choices, quotas.set_quota, "saved"),
+    FormAction("/access/quotas/delete", "access/delete_quota.html", quotas.one_quota, quotas.delete, "deleted"),
 )

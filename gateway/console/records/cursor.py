@@ -14,7 +14,7 @@ STEP: Final = 100
 _FORM: Final = re.compile(r"([bfl])\.(\d{1,9})\.((?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?!$))?)*)", re.ASCII)
 
 
-class Way(Enum):
+class Direction(Enum):
     BACKWARDS = "b"
     """The newest records come first."""
     FORWARDS = "f"
@@ -30,7 +30,7 @@ class Span(NamedTuple):
 
 
 class Cursor(NamedTuple):
-    way: Way
+    direction: Direction
     spans: Mapping[int, Span]
     step: int = STEP
 
@@ -43,9 +43,9 @@ class Cursor(NamedTuple):
         spans = "_".join(
             f"{partition}-{span.at}-{span.limit}"
             for partition, span in sorted(self.spans.items())
-            if span.at != span.limit or self.way is Way.LIVE
+            if span.at != span.limit or self.direction is Direction.LIVE
         )
-        return f"{self.way.value}.{self.step}.{spans}"
+        return f"{self.direction.value}.{self.step}.{spans}"
 
 
 def parse_cursor(text: str) -> Cursor:
@@ -53,9 +53,9 @@ def parse_cursor(text: str) -> Cursor:
     found = _FORM.fullmatch(text)
     if found is None:
         raise ClientError("This address is not whole: open the topic again")
-    way, step, spans = found.groups()
+    direction, step, spans = found.groups()
     parsed: dict[int, Span] = {}
     for each in filter(None, spans.split("_")):
         partition, at, limit = map(int, each.split("-"))
         parsed[partition] = Span(at, limit)
-    return Cursor(Way(way), parsed, max(int(step), 1))
+    return Cursor(Direction(direction), parsed, max(int(step), 1))

@@ -18,7 +18,7 @@ class Json(bytes):
     stored: bytes
 
 
-class Decoding:
+class RecordDecoder:
     def __init__(self, serde: Serde, topic: str) -> None:
         self._serde = serde
         self._topic = topic

@@ -13,7 +13,7 @@ from gateway.console.records.cursor import Span
 from gateway.console.records.shown import Row
 
 
-class Found(NamedTuple):
+class PartitionRows(NamedTuple):
     """What was found in a part of a partition."""
 
     part: Span
@@ -23,7 +23,7 @@ class Found(NamedTuple):
     """Whether there was more than `rows`, behind them."""
 
 
-def merge(found: Mapping[int, Found], count: int, *, is_backwards: bool) -> tuple[list[Row], dict[int, int]]:
+def merge(found: Mapping[int, PartitionRows], count: int, *, is_backwards: bool) -> tuple[list[Row], dict[int, int]]:
     """Returns at most so many rows, and where each partition goes on."""
     taken = dict.fromkeys(found, 0)
     rows: list[Row] = []
@@ -45,7 +45,7 @@ def merge(found: Mapping[int, Found], count: int, *, is_backwards: bool) -> tupl
     }
 
 
-def _next(found: Found, taken: int, *, is_backwards: bool) -> int:
+def _next(found: PartitionRows, taken: int, *, is_backwards: bool) -> int:
     if taken < len(found.rows):
         return found.rows[taken].offset + is_backwards
     if found.has_more:

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from client.client import Client
 from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
-from gateway.console.records.cursor import Cursor, Span, Way
-from gateway.console.records.merging import Found, merge
+from gateway.console.records.cursor import Cursor, Direction, Span
+from gateway.console.records.merging import PartitionRows, merge
 from gateway.console.records.scanning import Part, scan
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row
@@ -32,7 +32,7 @@ def begin(
     client: Client,
     topic: str,
     partitions: Collection[int],
-    way: Way,
+    direction: Direction,
     *,
     offset: int | None = None,
     time_ms: int | None = None,
@@ -40,8 +40,8 @@ def begin(
     """Returns where a reading begins: at an offset, a time, or where the way has its beginning."""
     wanted = [TopicPartition(topic, number) for number in partitions]
     ends = offsets_at(client, wanted, LATEST)
-    if way is Way.LIVE:
-        return Cursor(way, {each.partition: Span(end, end) for each, end in ends.items()})
+    if direction is Direction.LIVE:
+        return Cursor(direction, {each.partition: Span(end, end) for each, end in ends.items()})
     if offset is not None:
         starts = within_log(client, dict.fromkeys(wanted, offset))
     elif time_ms is not None:
@@ -49,24 +49,24 @@ def begin(
     else:
         starts = offsets_at(client, wanted, EARLIEST)
     spans = {each.partition: Span(starts[each], max(ends[each], starts[each])) for each in wanted}
-    if way is Way.BACKWARDS:
+    if direction is Direction.BACKWARDS:
         spans = {number: Span(span.limit, span.at) for number, span in spans.items()}
-    return Cursor(way, spans)
+    return Cursor(direction, spans)
 
 
 def read(client: Client, topic: str, cursor: Cursor, search: Search, count: int) -> Page:
     """Returns the next records. Raises ClientError."""
-    if cursor.way is Way.LIVE:
-        cursor = _followed(client, topic, cursor, count if search.matcher is None else None)
+    if cursor.direction is Direction.LIVE:
+        cursor = _follow_ends(client, topic, cursor, count if search.matcher is None else None)
     rows: list[Row] = []
     until_s = time.monotonic() + TURN_S
     while cursor.left and len(rows) < count and time.monotonic() < until_s:
         found, cursor = _read_step(client, topic, cursor, search, count - len(rows))
         rows += found
-    return Page(rows, cursor, is_over=not cursor.left and cursor.way is not Way.LIVE)
+    return Page(rows, cursor, is_over=not cursor.left and cursor.direction is not Direction.LIVE)
 
 
-def _followed(client: Client, topic: str, cursor: Cursor, kept: int | None) -> Cursor:
+def _follow_ends(client: Client, topic: str, cursor: Cursor, kept: int | None) -> Cursor:
     """Returns the cursor with the ends that the partitions have now. Where more comes than anybody can read, only so
     many of the newest records are `kept`."""
     ends = offsets_at(client, [TopicPartition(topic, number) for number in cursor.spans], LATEST)
@@ -78,13 +78,13 @@ def _followed(client: Client, topic: str, cursor: Cursor, kept: int | None) -> C
 
 
 def _read_step(client: Client, topic: str, cursor: Cursor, search: Search, count: int) -> tuple[list[Row], Cursor]:
-    is_backwards = cursor.way is Way.BACKWARDS
+    is_backwards = cursor.direction is Direction.BACKWARDS
     parts = next_parts(cursor)
     begun_s = time.monotonic()
     scanned = scan(client, topic, parts, search, count, keeps_last=is_backwards)
     took_s = time.monotonic() - begun_s
     found = {
-        number: Found(
+        number: PartitionRows(
             Span(part.end, part.start) if is_backwards else Span(part.start, part.end),
             scanned[number].rows[::-1] if is_backwards else scanned[number].rows,
             has_more=not scanned[number].is_whole,
@@ -93,12 +93,12 @@ def _read_step(client: Client, topic: str, cursor: Cursor, search: Search, count
     }
     rows, positions = merge(found, count, is_backwards=is_backwards)
     spans = {number: span._replace(at=positions.get(number, span.at)) for number, span in cursor.spans.items()}
-    return rows, Cursor(cursor.way, spans, next_step(cursor.step, took_s))
+    return rows, Cursor(cursor.direction, spans, next_step(cursor.step, took_s))
 
 
 def next_parts(cursor: Cursor) -> Mapping[int, Part]:
     """Returns what to read next of each partition that has something left."""
-    if cursor.way is Way.BACKWARDS:
+    if cursor.direction is Direction.BACKWARDS:
         return {
             number: Part(max(at - cursor.step, limit), at) for number, (at, limit) in cursor.spans.items() if at > limit
         }

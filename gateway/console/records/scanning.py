@@ -18,8 +18,8 @@ from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
-HOW: Final = FetchConfig(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
-PATIENCE_S: Final = 8.0
+FETCH_CONFIG: Final = FetchConfig(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
+TIMEOUT_S: Final = 8.0
 """For how long nothing may come before the page tells why."""
 
 
@@ -29,7 +29,7 @@ class Part(NamedTuple):
     """Behind the last offset."""
 
 
-class Scanned(NamedTuple):
+class ScanResult(NamedTuple):
     rows: list[Row]
     """In the order of their offsets."""
     is_whole: bool
@@ -38,7 +38,7 @@ class Scanned(NamedTuple):
 
 def scan(
     client: Client, topic: str, parts: Mapping[int, Part], search: Search, count: int, *, keeps_last: bool
-) -> dict[int, Scanned]:
+) -> dict[int, ScanResult]:
     """Returns the first `count` records of each part that fit, or with `keeps_last` the last ones.
 
     Raises ClientError."""
@@ -56,7 +56,7 @@ def scan(
 
     for _ in steps(client, topic, parts, search, take):
         pass
-    return {number: Scanned(list(found), number not in overflowed) for number, found in rows.items()}
+    return {number: ScanResult(list(found), number not in overflowed) for number, found in rows.items()}
 
 
 def steps(
@@ -66,7 +66,7 @@ def steps(
 
     A part is left where `take` wants no more of it. Raises ClientError."""
     scan = _Scan(topic, parts, search, take)
-    reader = Reader(client, HOW, tell=scan.hear)
+    reader = Reader(client, FETCH_CONFIG, tell=scan.note_error)
     try:
         yield from scan.run(reader)
     finally:
@@ -81,21 +81,21 @@ class _Scan:
         self._left = {number: part for number, part in parts.items() if part.start < part.end}
         self._search = search
         self._take = take
-        self._said = ""
+        self._last_error = ""
         """What keeps partitions from being read."""
 
-    def hear(self, text: str) -> None:
-        self._said = text
+    def note_error(self, text: str) -> None:
+        self._last_error = text
 
     def run(self, reader: Reader) -> Iterator[None]:
         reader.add({TopicPartition(self._topic, number): part.start for number, part in self._left.items()})
-        heard_s = time.monotonic()
+        progress_s = time.monotonic()
         while self._left:
             fetched = reader.read(0.5)
             if fetched:
-                heard_s = time.monotonic()
-            elif time.monotonic() - heard_s > PATIENCE_S:
-                raise UnreachableError(self._said or f"{self._topic} has not been read for {PATIENCE_S:g} s")
+                progress_s = time.monotonic()
+            elif time.monotonic() - progress_s > TIMEOUT_S:
+                raise UnreachableError(self._last_error or f"{self._topic} has not been read for {TIMEOUT_S:g} s")
             for each in fetched:
                 if each.partition.partition in self._left and self._is_done_with(each):
                     del self._left[each.partition.partition]

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from client.schemas.wire import MAGIC
-from gateway.console.records.decoding import Decoding
+from gateway.console.records.decoding import RecordDecoder
 from gateway.console.records.matchers import Expression, Field, Matcher, text_matcher
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.record import Header, RawRecord, Record
@@ -28,7 +28,7 @@ class Search(NamedTuple):
     matcher: Matcher | None = None
     """None wants all records."""
     parts: tuple[str, ...] = PARTS
-    decoding: Decoding | None = None
+    decoding: RecordDecoder | None = None
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
         """Returns the records that fit, from the offset `start` to below `end`."""

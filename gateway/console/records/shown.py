@@ -22,12 +22,12 @@ class Row(NamedTuple):
     partition: int
     offset: int
     timestamp: int
-    key: Shown
-    value: Shown
+    key: Preview
+    value: Preview
     headers: int
 
 
-class Shown(NamedTuple):
+class Preview(NamedTuple):
     """A key or a value, or its beginning."""
 
     kind: str
@@ -50,25 +50,25 @@ def row_of(partition: int, record: Record) -> Row:
     )
 
 
-def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False) -> Shown:
+def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False) -> Preview:
     """Returns how data looks. With `is_spread` JSON has a line for each of its parts."""
     if data is None:
-        return Shown("null", "null", 0)
+        return Preview("null", "null", 0)
     if not data:
-        return Shown("nothing", "empty", 0)
+        return Preview("nothing", "empty", 0)
     if isinstance(data, Json):
         found = shown(bytes(data), limit, is_spread=is_spread)
         return found._replace(size=len(data.stored), schema_id=data.schema_id, schema_type=data.schema_type)
     beginning, is_cut = data[:limit], len(data) > limit
     text = _text(beginning, is_cut=is_cut)
     if text is None:
-        return Shown("binary", _spread(beginning) if is_spread else _escaped(beginning), len(data), is_cut)
+        return Preview("binary", _spread(beginning) if is_spread else _escaped(beginning), len(data), is_cut)
     if is_spread and not is_cut and text[:1] in ("{", "["):
         try:
-            return Shown("json", escape_lines(msgspec.json.format(text, indent=2)), len(data))
+            return Preview("json", escape_lines(msgspec.json.format(text, indent=2)), len(data))
         except (msgspec.DecodeError, RecursionError):
             pass
-    return Shown("text", escape_lines(text) if is_spread else escape(text), len(data), is_cut)
+    return Preview("text", escape_lines(text) if is_spread else escape(text), len(data), is_cut)
 
 
 def _text(data: bytes, *, is_cut: bool) -> str | None:

@@ -12,7 +12,7 @@ Columns: TypeAlias = Mapping[str, Callable[[T], object]]
 PAGE_ROWS: Final = 100
 
 
-class Listed(NamedTuple, Generic[T]):
+class ListPage(NamedTuple, Generic[T]):
     """One page of a list."""
 
     rows: Sequence[T]
@@ -25,22 +25,22 @@ class Listed(NamedTuple, Generic[T]):
     """The column that it is sorted by; with a dash in front the largest come first."""
 
 
-def listed(things: Iterable[T], columns: Columns[T], usual: str, asked: Mapping[str, str]) -> Listed[T]:
-    """Returns the page that is `asked` for. `columns` are those that it can be sorted by, the first is the name, which
+def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
+    """Returns the page that `query` names. `columns` are those that it can be sorted by, the first is the name, which
     `q` looks into."""
     name = next(iter(columns.values()))
-    wanted = asked.get("q", "").strip().lower()
-    sort = asked.get("sort", usual)
+    wanted = query.get("q", "").strip().lower()
+    sort = query.get("sort", default)
     if sort.removeprefix("-") not in columns:
-        sort = usual
+        sort = default
     key = columns[sort.removeprefix("-")]
     found = sorted((each for each in things if wanted in str(name(each)).lower()), key=name)  # type: ignore[arg-type]
     found.sort(key=key, reverse=sort.startswith("-"))  # type: ignore[arg-type]
     pages = max(1, -(-len(found) // PAGE_ROWS))
-    number = min(int_of(asked.get("page"), 1), pages) or 1
-    return Listed(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort)
+    number = min(int_of(query.get("page"), 1), pages) or 1
+    return ListPage(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort)
 
 
-def int_of(text: str | None, usual: int) -> int:
+def int_of(text: str | None, default: int) -> int:
     """Returns a number from an address: the usual one where there is none, or something else."""
-    return int(text) if text and text.isascii() and text.isdigit() and len(text) < 19 else usual
+    return int(text) if text and text.isascii() and text.isdigit() and len(text) < 19 else default

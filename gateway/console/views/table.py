@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
-from gateway.console.asked import Asked
+from gateway.console.request_context import RequestContext
 from gateway.console.views import access, groups, nodes, overview, records, schemas, topics, transactions
 
 
 class View(NamedTuple):
     path: str
     template: str
-    know: Callable[[Asked], Mapping[str, Any]]
+    get_context: Callable[[RequestContext], Mapping[str, Any]]
     """Returns the values of the template. Raises ClientError."""
 
 
@@ -39,6 +39,6 @@ VIEWS: Final = (
     View("/nodes/directories", "nodes/directories.html", nodes.directories),
     View("/nodes/{broker:int}", "nodes/broker.html", nodes.one_broker),
     View("/access/users", "access/users.html", access.users),
-    View("/access/rights", "access/rights.html", access.rights),
+    View("/access/rights", "access/acls.html", access.acls),
     View("/access/quotas", "access/quotas.html", access.quotas),
 )

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from gateway.http.api import ApiError, Request, decoded
 from gateway.registry.state import errors
-from gateway.registry.state.drafts import Offer
-from gateway.registry.state.finding import LATEST
+from gateway.registry.state.drafts import RegisterSchemaRequest
+from gateway.registry.state.lookup import LATEST
 from gateway.registry.state.records import NUMBER_MAX, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_named, context_of, joined, within
@@ -87,8 +87,8 @@ class Call:
     def takes_new_fields(self) -> bool:
         return takes_new_fields(self.request)
 
-    def offer(self) -> Offer:
-        return decoded(self.body, Offer)
+    def schema_request(self) -> RegisterSchemaRequest:
+        return decoded(self.body, RegisterSchemaRequest)
 
     def page(self, items: Iterable[T], usual_limit: int | None = None) -> list[T]:
         offset, limit = self.request.number("offset", 0), self.request.number("limit", -1)

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from gateway.http.api import NO_CONTENT, ApiError, Response
 from gateway.registry.calls.call import Call
-from gateway.registry.state import deleting, errors
-from gateway.registry.state.finding import by_id, subjects_with
+from gateway.registry.state import deletion, errors
+from gateway.registry.state.lookup import by_id, subjects_with
 from gateway.registry.state.records import Outcome, Version
 from gateway.registry.state.subjects import context_named, context_of, within
 from schemas import SCHEMA_TYPES
@@ -103,7 +103,7 @@ def contexts(call: Call) -> list[str]:
 
 
 def delete_context(call: Call) -> Outcome[Response]:
-    return Outcome(NO_CONTENT, deleting.delete_context(call.state, context_named(call.request.names["name"])).changes)
+    return Outcome(NO_CONTENT, deletion.delete_context(call.state, context_named(call.request.names["name"])).changes)
 
 
 def associations(call: Call) -> list[dict[str, Any]]:

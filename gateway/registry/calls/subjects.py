@@ -6,8 +6,8 @@ from typing import Any
 
 from gateway.http.api import ApiError, Response
 from gateway.registry.calls.call import Call
-from gateway.registry.state import deleting, drafts, errors, registering
-from gateway.registry.state.finding import LATEST, by_metadata, by_number, numbered, subjects_with
+from gateway.registry.state import deletion, drafts, errors, registration
+from gateway.registry.state.lookup import LATEST, by_metadata, by_number, numbered, subjects_with
 from gateway.registry.state.records import Outcome, Version
 from gateway.registry.state.subjects import ALL_CONTEXTS, DEFAULT_CONTEXT, within
 
@@ -53,43 +53,48 @@ def with_metadata(call: Call) -> dict[str, Any]:
 
 
 def look_up(call: Call) -> dict[str, Any]:
-    return call.whole(drafts.look_up(call.state, call.subject, call.offer(), call.normalizes, call.with_deleted))
+    return call.whole(
+        drafts.look_up(call.state, call.subject, call.schema_request(), call.normalizes, call.with_deleted)
+    )
 
 
 def registered(call: Call) -> dict[str, Any] | None:
-    offer = call.offer()
-    found = registering.registered(call.state, call.subject, offer, call.normalizes)
-    return None if found is None else _receipt(call, offer, found)
+    schema_request = call.schema_request()
+    found = registration.registered(call.state, call.subject, schema_request, call.normalizes)
+    return None if found is None else _receipt(call, schema_request, found)
 
 
 def register(call: Call) -> Outcome[dict[str, Any]]:
-    offer = call.offer()
-    new, changes = registering.register(call.state, call.subject, offer, call.normalizes)
-    return Outcome(_receipt(call, offer, new), changes)
+    schema_request = call.schema_request()
+    new, changes = registration.register(call.state, call.subject, schema_request, call.normalizes)
+    return Outcome(_receipt(call, schema_request, new), changes)
 
 
-def _receipt(call: Call, offer: drafts.Offer, stored: Version) -> dict[str, Any]:
+def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
     """A client must learn of rules that it did not send, because it has to run them."""
-    if call.takes_new_fields or (stored.metadata, stored.rule_set) != (offer.metadata, offer.rule_set):
+    if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
+        schema_request.metadata,
+        schema_request.rule_set,
+    ):
         return {"id": stored.id, "version": stored.version, **call.content_of(stored)}
     return {"id": stored.id}
 
 
 def delete_version(call: Call) -> Outcome[int]:
-    return deleting.delete_version(call.state, call.subject, call.number, call.request.flag("permanent"))
+    return deletion.delete_version(call.state, call.subject, call.number, call.request.flag("permanent"))
 
 
 def delete_subject(call: Call) -> Outcome[list[int]]:
-    return deleting.delete_subject(call.state, call.subject, call.request.flag("permanent"))
+    return deletion.delete_subject(call.state, call.subject, call.request.flag("permanent"))
 
 
 def check(call: Call) -> dict[str, Any]:
     state, is_verbose = call.state, call.request.flag("verbose")
-    earlier, offer = _compared(call), call.offer()
+    earlier, schema_request = _compared(call), call.schema_request()
     try:
-        draft = drafts.Draft(state, call.subject, offer, call.normalizes, is_new=True)
-        objection = registering.objection_to(state, draft, draft.inheriting(), earlier)
-        messages = [] if objection is None else objection.messages
+        draft = drafts.Draft(state, call.subject, schema_request, call.normalizes, is_new=True)
+        failure = registration.check_compatibility(state, draft, draft.inheriting(), earlier)
+        messages = [] if failure is None else failure.messages
     except ApiError as error:
         if not is_verbose:
             raise

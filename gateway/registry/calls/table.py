@@ -10,7 +10,7 @@ from gateway.registry.calls import schemas, settings, subjects
 from gateway.registry.calls.call import Call
 
 
-class Way(Enum):
+class ExecutionMode(Enum):
     LASTING = auto()
     """An answer never changes, so only a miss makes a follower look for new records."""
     QUICK = auto()
@@ -21,10 +21,10 @@ class Way(Enum):
     """The leader answers. The function returns an Outcome."""
 
 
-class Row(NamedTuple):
+class Route(NamedTuple):
     method: str
     pattern: str
-    way: Way
+    mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
     """Any registry tries this before a change. It returns the answer, or None if the change is needed."""
@@ -32,48 +32,50 @@ class Row(NamedTuple):
 
 _VERSION: Final = "/subjects/{subject}/versions/{version}"
 _SETTINGS: Final = (
-    ("GET", "/config", Way.QUICK, settings.config),
-    ("PUT", "/config", Way.CHANGING, settings.set_config),
-    ("DELETE", "/config", Way.CHANGING, settings.delete_config),
-    ("GET", "/mode", Way.QUICK, settings.mode),
-    ("PUT", "/mode", Way.CHANGING, settings.set_mode),
-    ("DELETE", "/mode", Way.CHANGING, settings.delete_mode),
+    ("GET", "/config", ExecutionMode.QUICK, settings.config),
+    ("PUT", "/config", ExecutionMode.CHANGING, settings.set_config),
+    ("DELETE", "/config", ExecutionMode.CHANGING, settings.delete_config),
+    ("GET", "/mode", ExecutionMode.QUICK, settings.mode),
+    ("PUT", "/mode", ExecutionMode.CHANGING, settings.set_mode),
+    ("DELETE", "/mode", ExecutionMode.CHANGING, settings.delete_mode),
 )
 
 TABLE: Final = (
-    Row("GET", "/", Way.LASTING, lambda call: {}),
-    Row("POST", "/", Way.LASTING, lambda call: {}),
-    Row("GET", "/schemas", Way.QUICK, schemas.listing),
-    Row("GET", "/schemas/types", Way.LASTING, schemas.types),
-    Row("GET", "/schemas/ids/{id}", Way.LASTING, schemas.schema),
-    Row("GET", "/schemas/ids/{id}/schema", Way.LASTING, schemas.text),
-    Row("GET", "/schemas/ids/{id}/subjects", Way.QUICK, schemas.subjects),
-    Row("GET", "/schemas/ids/{id}/versions", Way.QUICK, schemas.versions),
-    Row("GET", "/schemas/guids/{guid}", Way.LASTING, schemas.by_guid),
-    Row("GET", "/schemas/guids/{guid}/ids", Way.QUICK, schemas.ids_of_guid),
-    Row("GET", "/subjects", Way.QUICK, subjects.listing),
-    Row("POST", "/subjects/{subject}", Way.PARSING, subjects.look_up),
-    Row("DELETE", "/subjects/{subject}", Way.CHANGING, subjects.delete_subject),
-    Row("GET", "/subjects/{subject}/metadata", Way.QUICK, subjects.with_metadata),
-    Row("GET", "/subjects/{subject}/versions", Way.QUICK, subjects.versions),
-    Row("POST", "/subjects/{subject}/versions", Way.CHANGING, subjects.register, subjects.registered),
-    Row("GET", _VERSION, Way.QUICK, subjects.version),
-    Row("DELETE", _VERSION, Way.CHANGING, subjects.delete_version),
-    Row("GET", f"{_VERSION}/schema", Way.QUICK, subjects.text),
-    Row("GET", f"{_VERSION}/referencedby", Way.QUICK, subjects.referrers),
-    Row("POST", "/compatibility/subjects/{subject}/versions", Way.PARSING, subjects.check),
-    Row("POST", f"/compatibility{_VERSION}", Way.PARSING, subjects.check),
+    Route("GET", "/", ExecutionMode.LASTING, lambda call: {}),
+    Route("POST", "/", ExecutionMode.LASTING, lambda call: {}),
+    Route("GET", "/schemas", ExecutionMode.QUICK, schemas.listing),
+    Route("GET", "/schemas/types", ExecutionMode.LASTING, schemas.types),
+    Route("GET", "/schemas/ids/{id}", ExecutionMode.LASTING, schemas.schema),
+    Route("GET", "/schemas/ids/{id}/schema", ExecutionMode.LASTING, schemas.text),
+    Route("GET", "/schemas/ids/{id}/subjects", ExecutionMode.QUICK, schemas.subjects),
+    Route("GET", "/schemas/ids/{id}/versions", ExecutionMode.QUICK, schemas.versions),
+    Route("GET", "/schemas/guids/{guid}", ExecutionMode.LASTING, schemas.by_guid),
+    Route("GET", "/schemas/guids/{guid}/ids", ExecutionMode.QUICK, schemas.ids_of_guid),
+    Route("GET", "/subjects", ExecutionMode.QUICK, subjects.listing),
+    Route("POST", "/subjects/{subject}", ExecutionMode.PARSING, subjects.look_up),
+    Route("DELETE", "/subjects/{subject}", ExecutionMode.CHANGING, subjects.delete_subject),
+    Route("GET", "/subjects/{subject}/metadata", ExecutionMode.QUICK, subjects.with_metadata),
+    Route("GET", "/subjects/{subject}/versions", ExecutionMode.QUICK, subjects.versions),
+    Route("POST", "/subjects/{subject}/versions", ExecutionMode.CHANGING, subjects.register, subjects.registered),
+    Route("GET", _VERSION, ExecutionMode.QUICK, subjects.version),
+    Route("DELETE", _VERSION, ExecutionMode.CHANGING, subjects.delete_version),
+    Route("GET", f"{_VERSION}/schema", ExecutionMode.QUICK, subjects.text),
+    Route("GET", f"{_VERSION}/referencedby", ExecutionMode.QUICK, subjects.referrers),
+    Route("POST", "/compatibility/subjects/{subject}/versions", ExecutionMode.PARSING, subjects.check),
+    Route("POST", f"/compatibility{_VERSION}", ExecutionMode.PARSING, subjects.check),
     *(
-        Row(method, path + scope, way, answer)
-        for method, path, way, answer in _SETTINGS
+        Route(method, path + scope, mode, answer)
+        for method, path, mode, answer in _SETTINGS
         for scope in ("", "/{subject}")
     ),
-    Row("GET", "/contexts", Way.QUICK, schemas.contexts),
-    Row("DELETE", "/contexts/{name}", Way.CHANGING, schemas.delete_context),
-    Row("GET", "/associations/resources/{resourceNamespace}/{resourceName}", Way.LASTING, schemas.associations),
-    Row("GET", "/associations/resources/{resourceId}", Way.LASTING, schemas.associations),
-    Row("GET", "/associations/subjects/{subject}", Way.LASTING, schemas.associations),
-    Row("POST", "/associations", Way.LASTING, schemas.change_associations),
-    Row("PUT", "/associations", Way.LASTING, schemas.change_associations),
-    Row("DELETE", "/associations/resources/{resourceId}", Way.LASTING, schemas.change_associations),
+    Route("GET", "/contexts", ExecutionMode.QUICK, schemas.contexts),
+    Route("DELETE", "/contexts/{name}", ExecutionMode.CHANGING, schemas.delete_context),
+    Route(
+        "GET", "/associations/resources/{resourceNamespace}/{resourceName}", ExecutionMode.LASTING, schemas.associations
+    ),
+    Route("GET", "/associations/resources/{resourceId}", ExecutionMode.LASTING, schemas.associations),
+    Route("GET", "/associations/subjects/{subject}", ExecutionMode.LASTING, schemas.associations),
+    Route("POST", "/associations", ExecutionMode.LASTING, schemas.change_associations),
+    Route("PUT", "/associations", ExecutionMode.LASTING, schemas.change_associations),
+    Route("DELETE", "/associations/resources/{resourceId}", ExecutionMode.LASTING, schemas.change_associations),
 )

@@ -21,7 +21,14 @@ import msgspec
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.membership import JoinOptions, Membership
-from gateway.registry.cluster.ballots import PROTOCOL, PROTOCOL_TYPE, Identity, assigned, identity_in, leader_in
+from gateway.registry.cluster.election_protocol import (
+    PROTOCOL,
+    PROTOCOL_TYPE,
+    Identity,
+    assigned,
+    identity_in,
+    leader_in,
+)
 from gateway.registry.options import Options
 from protocol.errors import ErrorCode
 
@@ -30,7 +37,7 @@ PAUSE_MAX_S: Final = 1.0
 LEAVING_S: Final = 1.0
 _JOIN_AGAIN: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 class Election:
@@ -105,7 +112,7 @@ class Election:
         assignment = self._membership.sync(assigned(members))
         self._is_joined = True
         leader = leader_in(assignment)
-        log.info("the leader of the registries is %r", leader.url)
+        logger.info("the leader of the registries is %r", leader.url)
         self._accept(leader, began_s)
 
     def _lead_if_alone(self) -> None:
@@ -139,5 +146,5 @@ class Election:
 
     def _report(self, problem: str) -> None:
         if problem != self.problem and not self._stopped.is_set():
-            log.warning("the election of the registries: %s", problem)
+            logger.warning("the election of the registries: %s", problem)
         self.problem = problem

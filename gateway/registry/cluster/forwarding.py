@@ -10,14 +10,14 @@ from client.schemas.access import PREFIX, Access, access_of
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 from client.schemas.transport import Transport
 from gateway.http.api import ApiError
-from gateway.registry.cluster.ballots import Identity
+from gateway.registry.cluster.election_protocol import Identity
 from gateway.registry.state import errors
 
 FORWARDED: Final = "x-forward"
 """A registry does not forward a request with this header again."""
 
 
-class Errand(NamedTuple):
+class ForwardedRequest(NamedTuple):
     method: str
     address: str
     """The path and the query, as they came."""
@@ -33,14 +33,14 @@ class Forwarder:
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}
         self._tls = cache(access_of(stores).tls)
 
-    def forward(self, leader: Identity, errand: Errand, timeout_s: float) -> Any:
+    def forward(self, leader: Identity, forwarded: ForwardedRequest, timeout_s: float) -> Any:
         """Returns the leader's answer. Raises ApiError."""
-        if errand.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
+        if forwarded.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
             raise ApiError(errors.STORE_FAILED, f"The leader {leader.url} has no TLS, so it does not get your login")
-        access = Access(None, self._tls, {**errand.headers, FORWARDED: "true"}).logged_in(errand.authorization)
+        access = Access(None, self._tls, {**forwarded.headers, FORWARDED: "true"}).logged_in(forwarded.authorization)
         transport = Transport(leader.url, access, timeout_s)
         try:
-            return transport.ask(errand.method, errand.address, errand.body)
+            return transport.ask(forwarded.method, forwarded.address, forwarded.body)
         except RegistryRefusedError as error:
             raise ApiError(
                 error.code if str(error.code)[:3] == str(error.status) else error.status, str(error)

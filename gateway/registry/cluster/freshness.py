@@ -13,7 +13,7 @@ from typing import Final
 
 from client.errors import ClientError
 from gateway.registry.cluster.store import Store
-from gateway.registry.cluster.topic import Topic
+from gateway.registry.cluster.topic import SchemasTopic
 
 WAIT_S: Final = 2.0
 REST_S: Final = 2.0
@@ -23,7 +23,7 @@ REST_S: Final = 2.0
 class Freshness:
     """It serves one event loop."""
 
-    def __init__(self, topic: Topic, store: Store) -> None:
+    def __init__(self, topic: SchemasTopic, store: Store) -> None:
         self._topic = topic
         self._store = store
         self._thread = ThreadPoolExecutor(1, "registry-freshness")

@@ -1,6 +1,6 @@
 """Keeps the state equal to the topic. One thread reads the topic, and nothing else changes the state.
 
-Two locks guard the state, and the reader takes both. The event loop takes `glance` for a quick answer. Threads that
+Two locks guard the state, and the reader takes both. The event loop takes `read_lock` for a quick answer. Threads that
 parse schemas take the other one, so the loop never waits for them.
 """
 
@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST
-from gateway.registry.cluster.topic import PRODUCER_ID, Topic
+from gateway.registry.cluster.topic import PRODUCER_ID, SchemasTopic
 from gateway.registry.state.state import State
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import Uuid
@@ -25,10 +25,10 @@ from protocol.records.record import Record, increment_sequence
 PAUSE_S: Final = 0.05
 PAUSE_MAX_S: Final = 1.0
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
-class Place(NamedTuple):
+class ReadPosition(NamedTuple):
     """How far the state has read."""
 
     offset: int = 0
@@ -37,11 +37,11 @@ class Place(NamedTuple):
 
 
 class Store:
-    def __init__(self, topic: Topic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
+    def __init__(self, topic: SchemasTopic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
         """The reader calls `on_rejection` when the state has repairs for the topic."""
         self.state = new_state()
-        self.glance = threading.Lock()
-        self.place = Place()
+        self.read_lock = threading.Lock()
+        self.position = ReadPosition()
         self.is_loaded = False
         """Whether the state has all records that the topic had at the start."""
         self.problem: ClientError | None = None
@@ -80,7 +80,7 @@ class Store:
         """Waits until the state has the records before `offset`. Raises Unreachable."""
         with self._turn:
             if not self._turn.wait_for(
-                lambda: self.is_loaded and self.place.offset >= offset, until_s - time.monotonic()
+                lambda: self.is_loaded and self.position.offset >= offset, until_s - time.monotonic()
             ):
                 raise UnreachableError(
                     f"The registry has not read its topic to the end: {self.problem or 'it is slow'}"
@@ -95,13 +95,13 @@ class Store:
                 if self._stopped.is_set():
                     break
                 if str(error) != str(self.problem):
-                    log.warning("the registry cannot read its topic: %s", error)
+                    logger.warning("the registry cannot read its topic: %s", error)
                 pause_s = PAUSE_S if self.problem is None else min(pause_s * 2, PAUSE_MAX_S)
                 self.problem = error
                 self._stopped.wait(pause_s)
             except Exception as error:
                 # State and topic may differ now, so nothing more is answered from the state.
-                log.exception("the reader of the registry has failed")
+                logger.exception("the reader of the registry has failed")
                 self.problem, self.is_loaded = ClientError(f"The reader has failed ({type(error).__name__})"), False
                 break
         self._topic.close()
@@ -112,16 +112,16 @@ class Store:
             self._restart(topic_id)
         end = self._topic.end()
         while not self._stopped.is_set():
-            if not self.is_loaded and self.place.offset >= end:
+            if not self.is_loaded and self.position.offset >= end:
                 with self._turn:
                     self.is_loaded = True
                     self._turn.notify_all()
             if self.is_loaded:
                 self.problem = None
             try:
-                self._apply(self._topic.fetch(self.place.offset))
+                self._apply(self._topic.fetch(self.position.offset))
             except DecodeError as error:
-                raise ClientError(f"The topic is damaged at offset {self.place.offset}: {error}") from None
+                raise ClientError(f"The topic is damaged at offset {self.position.offset}: {error}") from None
             except RefusedError as error:
                 if error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
                     self._topic_id = None
@@ -129,30 +129,30 @@ class Store:
 
     def _restart(self, topic_id: Uuid) -> None:
         if self.is_loaded:
-            log.warning("the topic of the registry was replaced or has lost records: it is read again")
+            logger.warning("the topic of the registry was replaced or has lost records: it is read again")
         start = self._topic.offset(EARLIEST)
-        with self._turn, self.glance:
-            self.state, self.place, self.is_loaded = self._new_state(), Place(start), False
+        with self._turn, self.read_lock:
+            self.state, self.position, self.is_loaded = self._new_state(), ReadPosition(start), False
         self._topic_id = topic_id
 
     def _apply(self, fetched: Fetched) -> None:
         if not fetched.data:
             return
         records: list[Record] = []
-        sequence = self.place.sequence
+        sequence = self.position.sequence
         for batch in batches_of(fetched):
             records += (each for each in batch.records() if each.offset >= fetched.start)
             if batch.producer_id == PRODUCER_ID:
                 sequence = increment_sequence(batch.last_sequence, 1)
-        with self._turn, self.glance:
+        with self._turn, self.read_lock:
             problems = [
                 (each.offset, problem) for each in records if (problem := self.state.apply(each.key, each.value))
             ]
-            self.place = Place(next_offset(fetched), sequence)
+            self.position = ReadPosition(next_offset(fetched), sequence)
             if (seen := self._seen) is not None:
                 seen += records
             self._turn.notify_all()
         for offset, problem in problems:
-            log.warning("the registry skips the record at offset %d: %s", offset, problem)
+            logger.warning("the registry skips the record at offset %d: %s", offset, problem)
         if problems:
             self._on_rejection()

@@ -19,7 +19,7 @@ from client.fetched import Fetched
 from client.offsets import LATEST, offsets_from
 from client.topics import NewTopic, create_topic
 from gateway.registry.options import Options
-from gateway.registry.state.records import Change
+from gateway.registry.state.records import TopicRecord
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -45,14 +45,14 @@ _REPEATED: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
 )
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
-class Unfit(ClientError):
+class UnsuitableTopicError(ClientError):
     """The topic would lose schemas or their order."""
 
 
-class Topic:
+class SchemasTopic:
     """It serves one thread. Its methods raise ClientError."""
 
     def __init__(self, client: Client, options: Options) -> None:
@@ -100,14 +100,14 @@ class Topic:
             request = FetchRequest(max_wait_ms=POLL_MS, min_bytes=1, max_bytes=PIECE_BYTES, topics=[wanted])
             response = self._client.ask(request, FetchResponse, leader, newest=_FETCH_BY_ID)
             check(response.error_code)
-            (answer,) = response.responses[0].partitions
-            check(answer.error_code, operation="read", topic=self._options.topic)
-            assert answer.records is None or isinstance(answer.records, bytes | bytearray | memoryview)
-            return Fetched(self._partition, offset, answer.records or b"")
+            (result,) = response.responses[0].partitions
+            check(result.error_code, operation="read", topic=self._options.topic)
+            assert result.records is None or isinstance(result.records, bytes | bytearray | memoryview)
+            return Fetched(self._partition, offset, result.records or b"")
 
         return self._at_leader(attempt)
 
-    def append(self, changes: Sequence[Change], sequence: int) -> int | None:
+    def append(self, changes: Sequence[TopicRecord], sequence: int) -> int | None:
         """Returns the offset of the batch with this sequence, which may be that of another registry.
 
         Returns None if the broker has refused the sequence. The sequence also makes a repetition harmless."""
@@ -172,22 +172,22 @@ class Topic:
             if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
         else:
-            log.info("created the topic %s with replication factor %d", name, replicas)
+            logger.info("created the topic %s with replication factor %d", name, replicas)
 
     def _check(self, partitions: int) -> None:
         name = self._options.topic
         if partitions > 1:
-            raise Unfit(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
+            raise UnsuitableTopicError(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
         resource = Resource(TOPIC, name)
         try:
             entries = self._repeating(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
         except RefusedError as error:
             if error.right is None:
                 raise
-            log.warning("%s of %s is not checked, and must be compact: %s", _POLICY, name, error)
+            logger.warning("%s of %s is not checked, and must be compact: %s", _POLICY, name, error)
             return
         policy = next((each.value for each in entries if each.name == _POLICY), None)
         if policy != "compact":
-            raise Unfit(
+            raise UnsuitableTopicError(
                 f"The topic {name} has {_POLICY}={policy}, so the cluster would delete schemas: set it to compact"
             )

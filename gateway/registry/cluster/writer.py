@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, TypeVar
 
 from client.errors import UnreachableError
-from gateway.registry.cluster.store import Place, Store
-from gateway.registry.cluster.topic import Topic
-from gateway.registry.state.records import NOOP, Change, Key, Outcome, spelled
+from gateway.registry.cluster.store import ReadPosition, Store
+from gateway.registry.cluster.topic import SchemasTopic
+from gateway.registry.state.records import NOOP, Key, Outcome, TopicRecord, spelled
 from gateway.registry.state.state import State
 from protocol.records.record import Record, increment_sequence
 
@@ -28,12 +28,12 @@ PAUSE_S: Final = 0.01
 _NOOP: Final = spelled(Key(keytype=NOOP))
 
 
-class Deposed(Exception):
+class NotLeaderError(Exception):
     """This registry is no longer the leader, and has not made the change."""
 
 
 class Writer:
-    def __init__(self, topic: Topic, store: Store, is_leader: Callable[[], bool]) -> None:
+    def __init__(self, topic: SchemasTopic, store: Store, is_leader: Callable[[], bool]) -> None:
         self._topic = topic
         self._store = store
         self._is_leader = is_leader
@@ -46,52 +46,54 @@ class Writer:
             self._store.reach(self._topic.end(), until_s)
             with self._store.watching() as seen:
                 with self._store.held() as state:
-                    place, repairs = self._store.place, state.repairs()
+                    position, repairs = self._store.position, state.repairs()
                     outcome = Outcome(None, repairs) if repairs else decide(state)
                 if not self._is_leader():
-                    raise Deposed
-                if self._append(outcome.changes, place, seen, until_s) and not repairs:
+                    raise NotLeaderError
+                if self._append(outcome.changes, position, seen, until_s) and not repairs:
                     return outcome.answer  # type: ignore[return-value]
             time.sleep(PAUSE_S)
         raise UnreachableError(f"The change was not made in time: {self._store.problem or 'other changes came first'}")
 
-    def _append(self, changes: Sequence[Change], place: Place, seen: list[Record], until_s: float) -> bool:
-        """Tells whether the changes count, as they were decided at `place`."""
+    def _append(
+        self, changes: Sequence[TopicRecord], position: ReadPosition, seen: list[Record], until_s: float
+    ) -> bool:
+        """Tells whether the changes count, as they were decided at `position`."""
         for batch in _batches(changes):
-            offset = self._topic.append(batch, place.sequence)
+            offset = self._topic.append(batch, position.sequence)
             if offset is None:
                 return False
             end = offset + len(batch)
             self._store.reach(end, until_s)
             if [(each.key, each.value) for each in seen if offset <= each.offset < end] != batch:
                 return False  # The broker took the batch for a repetition of another registry's.
-            between = {each.key: each.value for each in seen if place.offset <= each.offset < offset}
-            place = Place(end, increment_sequence(place.sequence, len(batch)))
-            if between and not self._has_survived(batch, between, place, seen, until_s):
+            between = {each.key: each.value for each in seen if position.offset <= each.offset < offset}
+            position = ReadPosition(end, increment_sequence(position.sequence, len(batch)))
+            if between and not self._has_survived(batch, between, position, seen, until_s):
                 return False
         return True
 
     def _has_survived(
         self,
-        batch: Sequence[Change],
+        batch: Sequence[TopicRecord],
         between: dict[bytes | None, bytes | None],
-        place: Place,
+        position: ReadPosition,
         seen: list[Record],
         until_s: float,
     ) -> bool:
         """Tells whether a batch counts although the records `between` came before it. Else it is undone."""
         covered = [
-            Change(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP
+            TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP
         ]
         with self._store.held() as state:
             rejected = {each.key for each in state.repairs()}
         if covered:
-            self._append(covered, place, seen, until_s)
+            self._append(covered, position, seen, until_s)
         return not covered and not any(each.key in rejected for each in batch)
 
 
-def _batches(changes: Sequence[Change]) -> Iterator[list[Change]]:
-    batch: list[Change] = []
+def _batches(changes: Sequence[TopicRecord]) -> Iterator[list[TopicRecord]]:
+    batch: list[TopicRecord] = []
     size = 0
     for each in changes:
         own = len(each.key) + len(each.value or b"")

@@ -18,7 +18,7 @@ from gateway.registry.state.contracts import (
     without_version,
 )
 from gateway.registry.state.errors import INVALID_SCHEMA, invalid_schema, no_schema
-from gateway.registry.state.finding import missing, namesakes, numbered
+from gateway.registry.state.lookup import missing, namesakes, numbered
 from gateway.registry.state.parser import check_references, digest, no_reference
 from gateway.registry.state.records import Reference, Version
 from gateway.registry.state.state import State
@@ -26,7 +26,7 @@ from gateway.registry.state.subjects import context_of, within
 from schemas import InvalidSchemaError
 
 
-class Offer(Json):
+class RegisterSchemaRequest(Json):
     """The body of a request with a schema."""
 
     schema: str | None = None
@@ -48,9 +48,11 @@ class Offer(Json):
 class Draft:
     """An offer, parsed and printed. Its `version` has neither a number nor an id yet."""
 
-    def __init__(self, state: State, subject: str, offer: Offer, normalizes: bool, is_new: bool) -> None:
+    def __init__(
+        self, state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, is_new: bool
+    ) -> None:
         """A new schema gets the stricter checks, and cannot refer to deleted versions. Raises ApiError."""
-        if offer.is_empty:
+        if request.is_empty:
             raise ApiError(INVALID_SCHEMA, "Empty schema")
         self._state = state
         self.config = state.config_in(subject)
@@ -59,11 +61,11 @@ class Draft:
             subject=subject,
             version=0,
             id=0,
-            schema_type=(offer.schema_type or "").strip().upper(),
-            references=_resolved(state, subject, offer.references or [], is_new),
-            metadata=offer.metadata,
-            rule_set=offer.rule_set,
-            schema=offer.schema or "",
+            schema_type=(request.schema_type or "").strip().upper(),
+            references=_resolved(state, subject, request.references or [], is_new),
+            metadata=request.metadata,
+            rule_set=request.rule_set,
+            schema=request.schema or "",
         )
         self.schema = state.parser.schema(raw, is_new)
         self.version = replace(raw, schema=self.schema.text)
@@ -130,20 +132,22 @@ class Draft:
         return digest(self._normalized)
 
 
-def lenient_draft(state: State, subject: str, offer: Offer, normalizes: bool) -> Draft:
+def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
     """Returns a draft for a search. The stricter parse comes first, since a registration may follow and can use it."""
     try:
-        return Draft(state, subject, offer, normalizes, is_new=True)
+        return Draft(state, subject, request, normalizes, is_new=True)
     except ApiError:
-        return Draft(state, subject, offer, normalizes, is_new=False)
+        return Draft(state, subject, request, normalizes, is_new=False)
 
 
-def look_up(state: State, subject: str, offer: Offer, normalizes: bool, with_deleted: bool) -> Version:
+def look_up(
+    state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, with_deleted: bool
+) -> Version:
     """Returns the version that has this schema. Raises ApiError."""
     for each in namesakes(state, subject):
-        if offer.is_empty or state.latest(each, with_deleted) is None:
+        if request.is_empty or state.latest(each, with_deleted) is None:
             continue
-        draft = lenient_draft(state, each, offer, normalizes)
+        draft = lenient_draft(state, each, request, normalizes)
         for version in (draft.version, draft.inheriting()):
             for found in draft.same(version, with_deleted):
                 return found

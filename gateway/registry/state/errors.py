@@ -6,7 +6,7 @@ from typing import Final
 
 from gateway.http.api import ApiError
 
-NO_RIGHT: Final = 40301
+FORBIDDEN: Final = 40301
 NO_SUBJECT: Final = 40401
 NO_VERSION: Final = 40402
 NO_SCHEMA: Final = 40403

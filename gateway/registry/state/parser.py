@@ -23,7 +23,7 @@ WEIGHT_MIN: Final = 4096
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
 
-class Prints(NamedTuple):
+class Fingerprints(NamedTuple):
     """Digests of the texts under which a stored schema is found."""
 
     plain: bytes = b""
@@ -46,7 +46,7 @@ class Parser:
     def __init__(self, find: Callable[[str, int], Version | None]) -> None:
         self._find = find
         self._kept: Cache[object, _Kept] = Cache(KEPT_CHARACTERS_MAX)
-        self._prints: dict[tuple[str, int], Prints] = {}
+        self._prints: dict[tuple[str, int], Fingerprints] = {}
         """By context and id."""
 
     def schema(self, version: Version, is_new: bool = False) -> Schema:
@@ -66,14 +66,14 @@ class Parser:
         )
         return schema
 
-    def prints(self, version: Version) -> Prints:
+    def prints(self, version: Version) -> Fingerprints:
         """A schema that cannot be parsed has none."""
         key = context_of(version.subject), version.id
         if key not in self._prints:
             try:
                 self._prints[key] = _prints(version, self.schema(version))
             except (ApiError, InvalidSchemaError):
-                return Prints()
+                return Fingerprints()
         return self._prints[key]
 
     def is_respelled(self, known: Version, other: Version) -> bool:
@@ -145,10 +145,10 @@ def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: boo
         raise invalid_schema(f"{error}{origin}") from None
 
 
-def _prints(version: Version, schema: Schema) -> Prints:
+def _prints(version: Version, schema: Schema) -> Fingerprints:
     # Karapace's print of a JSON Schema differs from the usual one only in the order of its keys.
     is_foreign = version.schema != schema.text or (version.language == "JSON" and schema.text == schema.normalized())
-    return Prints(
+    return Fingerprints(
         digest(schema.text),
         digest(schema.normalized()) if is_foreign or version.language == AVRO else b"",
         digest(schema.formatted("resolved")) if version.references and version.language == AVRO else b"",

@@ -126,7 +126,7 @@ class HighestIds(Json):
     highest_ids: dict[str, int]
 
 
-class Change(NamedTuple):
+class TopicRecord(NamedTuple):
     """A record of the topic."""
 
     key: bytes
@@ -137,7 +137,7 @@ class Outcome(NamedTuple, Generic[T]):
     """The answer holds once the changes are in the topic."""
 
     answer: T
-    changes: list[Change] = []  # noqa: RUF012
+    changes: list[TopicRecord] = []  # noqa: RUF012
 
 
 def schema_key(version: Version) -> Key:
@@ -157,5 +157,5 @@ def spelled(key: Key) -> bytes:
     return msgspec.json.encode(msgspec.structs.replace(key, magic=int(key.keytype == SCHEMA)))
 
 
-def change(key: Key, value: Json | dict[str, Any]) -> Change:
-    return Change(spelled(key), msgspec.json.encode(value))
+def change(key: Key, value: Json | dict[str, Any]) -> TopicRecord:
+    return TopicRecord(spelled(key), msgspec.json.encode(value))

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from gateway.registry.state import records
 from gateway.registry.state.parser import Parser
-from gateway.registry.state.records import Change, Config, Deletion, HighestIds, Key, Mode, Version, spelled
+from gateway.registry.state.records import Config, Deletion, HighestIds, Key, Mode, TopicRecord, Version, spelled
 from gateway.registry.state.subjects import (
     ABOVE_CONTEXTS,
     DEFAULT_CONTEXT,
@@ -115,18 +115,18 @@ class State:
 
     # New records.
 
-    def tombstones(self, keys: Iterable[Key]) -> list[Change]:
+    def tombstones(self, keys: Iterable[Key]) -> list[TopicRecord]:
         """Returns the records that remove these keys, in each spelling that the topic has."""
         return [
-            Change(spelling, None)
+            TopicRecord(spelling, None)
             for key in map(spelled, keys)
             for spelling in (key, *sorted(self._spellings.get(key, ())))
         ]
 
-    def repairs(self) -> list[Change]:
+    def repairs(self) -> list[TopicRecord]:
         """Returns the records after which the topic ends with the accepted value of every key."""
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
-        return [Change(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
+        return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
 
     # Records of the topic.
 

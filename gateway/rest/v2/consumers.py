@@ -21,7 +21,7 @@ from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, d
 from gateway.rest import errors
 from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.formats import BINARY, FORMATS, SCHEMA_TYPES
-from gateway.rest.instances import JOINING_S, Instance, Instances, Name, Reading
+from gateway.rest.instances import JOINING_S, Instance, InstanceKey, Instances, PollSettings
 from gateway.rest.settings import RESETS, TRUTHS, ProxySettings, word
 from gateway.rest.times import milliseconds_of
 from gateway.rest.v2.records import records
@@ -98,7 +98,7 @@ class ConsumerCalls:
         self.instances = Instances(settings)
         self._callers = callers
         self._addresses = addresses
-        self._room = MemoryBudget(KEPT_BYTES_MAX)
+        self._budget = MemoryBudget(KEPT_BYTES_MAX)
         self._settings = settings
 
     def table(self) -> list[tuple[str, str, Handler]]:
@@ -118,48 +118,50 @@ class ConsumerCalls:
     def _with_instance(self, handler: Callable[[Request, Caller, Instance], Awaitable[Any]]) -> Handler:
         async def handle(request: Request) -> Any:
             caller = await self._callers.of(request)
-            instance = self.instances.get(Name(caller.owner, request.names["group"], request.names["instance"]))
-            instance.touch(caller.visitor.settings)
+            instance = self.instances.get(InstanceKey(caller.owner, request.names["group"], request.names["instance"]))
+            instance.touch(caller.user.settings)
             return await handler(request, caller, instance)
 
         return handle
 
     async def _create(self, request: Request) -> dict[str, str]:
         caller, body = await self._callers.of(request), await request.body()
-        wish = decoded(body, _Creation) if body.strip() else _Creation()
-        name = Name(caller.owner, request.names["group"], wish.name or wish.id or f"rest-consumer-{uuid.uuid4()}")
+        fields = decoded(body, _Creation) if body.strip() else _Creation()
+        name = InstanceKey(
+            caller.owner, request.names["group"], fields.name or fields.id or f"rest-consumer-{uuid.uuid4()}"
+        )
         if max(len(name.group), len(name.instance)) > NAME_CHARACTERS_MAX:
             problem = f"The names of a group and of a consumer can have {NAME_CHARACTERS_MAX} characters"
             raise ApiError(errors.INVALID_CONSUMER_CONFIG, problem)
         try:
-            settings, reading = self._consumer_settings(name.group, wish), self._reading(wish)
+            settings, reading = self._consumer_settings(name.group, fields), self._reading(fields)
         except ClientError as error:
             raise ApiError(errors.INVALID_CONSUMER_CONFIG, f"Invalid consumer configuration: {error}") from None
         if reading.format in SCHEMA_TYPES:
             _ = caller.subjects  # It refuses if there is no registry.
-        of_client = caller.visitor.settings._replace(client_id=name.instance)
-        self.instances.create(name, Consumer(self._addresses, of_client, settings, self._room), reading)
+        of_client = caller.user.settings._replace(client_id=name.instance)
+        self.instances.create(name, Consumer(self._addresses, of_client, settings, self._budget), reading)
         path = f"/consumers/{quote(name.group, safe='')}/instances/{quote(name.instance, safe='')}"
         return {"instance_id": name.instance, "base_uri": self._callers.base_url(request) + path}
 
-    def _consumer_settings(self, group: str, wish: _Creation) -> ConsumerSettings:
-        usual = self._settings
-        told = wish.kafka_auto_commit if wish.auto_commit is None else wish.auto_commit
-        commits = usual.auto_commit if told is None else word("auto.commit.enable", str(told), TRUTHS)
+    def _consumer_settings(self, group: str, fields: _Creation) -> ConsumerSettings:
+        defaults = self._settings
+        given = fields.kafka_auto_commit if fields.auto_commit is None else fields.auto_commit
+        commits = defaults.auto_commit if given is None else word("auto.commit.enable", str(given), TRUTHS)
         return ConsumerSettings(
             group,
-            word("auto.offset.reset", wish.reset or usual.auto_offset_reset, RESETS),
-            usual.auto_commit_interval_ms / 1000 if commits else None,
-            usual.reads_committed,
-            usual.session_timeout_ms,
-            usual.heartbeat_interval_ms / 1000,
+            word("auto.offset.reset", fields.reset or defaults.auto_offset_reset, RESETS),
+            defaults.auto_commit_interval_ms / 1000 if commits else None,
+            defaults.reads_committed,
+            defaults.session_timeout_ms,
+            defaults.heartbeat_interval_ms / 1000,
         )
 
-    def _reading(self, wish: _Creation) -> Reading:
-        return Reading(
-            word("format", wish.format or BINARY, {each: each for each in FORMATS}),
-            _first(wish.timeout_ms, wish.other_timeout_ms, self._settings.request_timeout_ms),
-            _first(wish.min_bytes, wish.other_min_bytes, self._settings.fetch_min_bytes),
+    def _reading(self, fields: _Creation) -> PollSettings:
+        return PollSettings(
+            word("format", fields.format or BINARY, {each: each for each in FORMATS}),
+            _first(fields.timeout_ms, fields.other_timeout_ms, self._settings.request_timeout_ms),
+            _first(fields.min_bytes, fields.other_min_bytes, self._settings.fetch_min_bytes),
         )
 
 
@@ -181,8 +183,8 @@ def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Insta
     """`prepare` reads the body, and returns the work for the consumer's thread."""
 
     async def handle(request: Request, caller: Caller, instance: Instance) -> Any:
-        answer = await instance.do(prepare(await request.body()))
-        return NO_CONTENT if answer is None else answer
+        response = await instance.do(prepare(await request.body()))
+        return NO_CONTENT if response is None else response
 
     return handle
 
@@ -194,16 +196,16 @@ def _checked(topic: str) -> str:
 
 
 def _subscribe(body: bytes) -> Job:
-    wish = decoded(body, _Subscription)
-    if wish.topic_pattern is None:
-        if wish.topics is None:
+    fields = decoded(body, _Subscription)
+    if fields.topic_pattern is None:
+        if fields.topics is None:
             raise ApiError(errors.UNPROCESSABLE, "A subscription needs topics or topic_pattern")
-        topics = list(map(_checked, wish.topics))
+        topics = list(map(_checked, fields.topics))
         return lambda consumer: consumer.subscribe(topics)
-    if wish.topics:
+    if fields.topics:
         raise ApiError(errors.ILLEGAL_STATE, "A subscription has either topics or topic_pattern")
     try:
-        pattern = compile_pattern(wish.topic_pattern)
+        pattern = compile_pattern(fields.topic_pattern)
     except PatternError as error:
         raise ApiError(errors.UNPROCESSABLE, f"topic_pattern cannot be used: {error}") from None
     return lambda consumer: consumer.subscribe((), pattern.fullmatch)
@@ -223,9 +225,9 @@ def _assignment(consumer: Consumer) -> dict[str, Any]:
 
 
 def _seek(body: bytes) -> Job:
-    wish = decoded(body, _Positions)
-    offsets = {each.place: each.offset for each in wish.offsets or ()}
-    times = {each.place: milliseconds_of(each.timestamp) for each in wish.timestamps or ()}
+    fields = decoded(body, _Positions)
+    offsets = {each.place: each.offset for each in fields.offsets or ()}
+    times = {each.place: milliseconds_of(each.timestamp) for each in fields.timestamps or ()}
     if min(offsets.values(), default=0) < 0:
         raise ApiError(errors.UNPROCESSABLE, "A position cannot be negative")
     return lambda consumer: consumer.seek(offsets, times)

@@ -24,7 +24,7 @@ from gateway.rest.formats import (
     format_of,
     from_base64,
 )
-from gateway.rest.subjects import Choice
+from gateway.rest.subjects import SchemaSelector
 
 RECORDS_MAX: Final = 50_000
 _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
@@ -90,8 +90,8 @@ def _produce(call: Call) -> Response:
     refused = (
         each.error_code // 100 for each in offsets if each.error_code in (errors.NOT_LOGGED_IN, errors.FORBIDDEN)
     )
-    answer = {"offsets": offsets, "key_schema_id": keys.schema_id, "value_schema_id": values.schema_id}
-    return json_response(answer, next(refused, 200))
+    response = {"offsets": offsets, "key_schema_id": keys.schema_id, "value_schema_id": values.schema_id}
+    return json_response(response, next(refused, 200))
 
 
 def _format(call: Call) -> str:
@@ -138,7 +138,7 @@ def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str
         return _Part(name, lambda data: _refuse_without_schema(name))
     subjects = call.caller.subjects
     definition = None if schema is None or schema_id is not None else Definition(schema, SCHEMA_TYPES[format])
-    chosen = subjects.chosen(Choice(call.name("topic"), name, schema_id, definition))
+    chosen = subjects.chosen(SchemaSelector(call.name("topic"), name, schema_id, definition))
     return _Part(name, lambda data: subjects.serde.encode_json(bytes(data), chosen.id), chosen.id)
 
 
@@ -150,7 +150,7 @@ def _refuse_without_schema(name: str) -> Any:
 def _offset(outcome: Outcome) -> _Offset:
     if isinstance(outcome, RecordMetadata):
         return _Offset(outcome.partition, outcome.offset)
-    error = errors.explained(outcome)
+    error = errors.to_api_error(outcome)
     return _Offset(None, None, error.code if error.code in _OF_RECORDS else errors.KAFKA_ERROR, str(error))
 
 

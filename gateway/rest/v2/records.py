@@ -11,7 +11,7 @@ import msgspec
 from client.schemas.errors import SerializationError
 from gateway.http.api import ApiError, Request, Response
 from gateway.rest.callers import Caller
-from gateway.rest.errors import FORMAT_MISMATCH, UnreadableRecord
+from gateway.rest.errors import FORMAT_MISMATCH, UnreadableRecordError
 from gateway.rest.formats import BINARY, PLAIN_JSON, compact, content_type_of, formats_in
 from gateway.rest.instances import JOINING_S, Instance
 from protocol.ids import TopicPartition
@@ -20,7 +20,7 @@ from protocol.records.record import Record
 TIMEOUT_MAX_MS: Final = 30_000
 
 
-class _Told(msgspec.Struct, gc=False):
+class _ConsumerRecord(msgspec.Struct, gc=False):
     topic: str
     key: object
     value: object
@@ -45,8 +45,8 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
                 instance.submit(lambda consumer: consumer.advance(result))
                 items = result.items
     except TimeoutError:
-        if instance.consumer.trouble is not None:
-            raise instance.consumer.trouble from None
+        if instance.consumer.last_error is not None:
+            raise instance.consumer.last_error from None
     return Response(200, b"[%b]" % b",".join(items), content_type_of(reading.format))
 
 
@@ -78,9 +78,9 @@ def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Rec
         key = None if record.key is None else read_key(record.key)
         try:
             value = None if record.value is None else read(record.value)
-            return msgspec.json.encode(_Told(partition.topic, key, value, partition.partition, record.offset))
+            return msgspec.json.encode(_ConsumerRecord(partition.topic, key, value, partition.partition, record.offset))
         except (SerializationError, UnicodeError) as error:
-            raise UnreadableRecord(
+            raise UnreadableRecordError(
                 f"The record at offset {record.offset} of {partition} is not in the consumer's format: {error}; "
                 f"seek to offset {record.offset + 1} to go on"
             ) from None

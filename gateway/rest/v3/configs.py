@@ -33,13 +33,13 @@ class _Value(Body):
         return self.value if self.value is None or isinstance(self.value, str) else str(self.value).lower()
 
 
-class Change(_Value, kw_only=True):
+class ConfigChange(_Value, kw_only=True):
     name: str
     operation: Literal["SET", "DELETE"] | None = None
 
 
 class _Changes(Body):
-    data: list[Change]
+    data: list[ConfigChange]
     validate_only: bool = False
 
 
@@ -96,14 +96,16 @@ def _alter(kind: _Kind, call: Call, cluster: Cluster) -> Response:
 
 
 def _set(kind: _Kind, call: Call, cluster: Cluster) -> Response:
-    change = Change(call.json(_Value).value, name=call.name("name"))
+    change = ConfigChange(call.json(_Value).value, name=call.name("name"))
     if change.value is None:
         raise ApiError(UNPROCESSABLE, "The body needs a value; DELETE resets a setting")
     return _change(call, kind.owner(call, cluster), _Changes([change]))
 
 
 def _reset(kind: _Kind, call: Call, cluster: Cluster) -> Response:
-    return _change(call, kind.owner(call, cluster), _Changes([Change(name=call.name("name"), operation="DELETE")]))
+    return _change(
+        call, kind.owner(call, cluster), _Changes([ConfigChange(name=call.name("name"), operation="DELETE")])
+    )
 
 
 def _change(call: Call, owner: _Owner, changes: _Changes) -> Response:

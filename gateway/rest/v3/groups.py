@@ -118,12 +118,12 @@ def _summary(call: Call, cluster: Cluster) -> Resource:
     if not lags:
         raise ApiError(NOT_FOUND, f"Consumer group {group} has no offsets, and so no lag.")
     worst = lags[0]
-    told = ("consumer_id", "instance_id", "client_id", "topic_name", "partition_id")
+    given = ("consumer_id", "instance_id", "client_id", "topic_name", "partition_id")
     return cluster.resource(
         "ConsumerGroupLagSummary",
         (GROUPS, group, "lag-summary"),
         consumer_group_id=group,
-        **{f"max_lag_{name}": worst[name] for name in told},
+        **{f"max_lag_{name}": worst[name] for name in given},
         max_lag=worst["lag"],
         total_lag=sum(each["lag"] for each in lags),
         max_lag_consumer=cluster.link(GROUPS, group, "consumers", worst["consumer_id"]),

@@ -19,12 +19,12 @@ from client.schemas.registry import Definition
 from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
 from gateway.rest.callers import Body, Caller, Callers
-from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, explained_v3
+from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, to_api_error_v3
 from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
-from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, Choice, Chosen
+from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, ResolvedSchema, SchemaSelector
 from gateway.rest.times import milliseconds_of, time_of
+from gateway.rest.v3.json_splitter import Splitter
 from gateway.rest.v3.resources import check_cluster
-from gateway.rest.v3.splitting import Splitter
 
 TOGETHER_MAX: Final = 2000
 _TYPES_WITH_SCHEMA: Final = {format.upper(): schema_type for format, schema_type in SCHEMA_TYPES.items()}
@@ -57,7 +57,7 @@ class _Record(Body):
 
 class _Converted(NamedTuple):
     record: NewRecord
-    told: dict[str, Any]
+    fields: dict[str, Any]
     """The fields `key` and `value` of the answer."""
 
 
@@ -112,7 +112,7 @@ class _Stream:
         self.caller = caller
         self._cluster = cluster
         self._topic = topic
-        self._chosen: dict[Choice, Chosen | ApiError] = {}
+        self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
         """For the records that are written together, so that a failure is waited for once."""
 
     def check(self) -> None:
@@ -138,32 +138,32 @@ class _Stream:
             return iter([error] * len(records))
 
     def _converted(self, data: bytes) -> _Converted | ApiError | ClientError:
-        told: dict[str, Any] = {}
+        fields: dict[str, Any] = {}
         try:
             given = decoded(data, _Record)
-            key, value = self._bytes("key", given.key, told), self._bytes("value", given.value, told)
+            key, value = self._bytes("key", given.key, fields), self._bytes("value", given.value, fields)
             headers = [(each.name, each.value) for each in given.headers or ()]
             timestamp = None if given.timestamp is None else milliseconds_of(given.timestamp)
-            return _Converted(NewRecord(key, value, given.partition_id, headers, timestamp), told)
+            return _Converted(NewRecord(key, value, given.partition_id, headers, timestamp), fields)
         except ApiError as error:
             return ApiError(BAD_REQUEST, str(error)) if error.code == UNPROCESSABLE else error
         except ClientError as error:
             return error
 
-    def _bytes(self, part: str, given: _Data | None, told: dict[str, Any]) -> bytes | None:
+    def _bytes(self, part: str, given: _Data | None, fields: dict[str, Any]) -> bytes | None:
         if given is None or given.data == NULL:
             return None
         kind = (given.type or "").upper()
         try:
             if kind and kind not in _TYPES_WITH_SCHEMA:
                 data = _without_schema(kind, given)
-                told[part] = {"type": kind, "size": len(data)}
+                fields[part] = {"type": kind, "size": len(data)}
                 return data
             chosen = self._choose(_choice(self._topic, part, kind, given))
             data = self.caller.subjects.serde.encode_json(bytes(given.data), chosen.id)
         except SerializationError as error:
             raise ApiError(BAD_REQUEST, f"{part}: {error}") from None
-        told[part] = {
+        fields[part] = {
             "type": _TYPES_OF_SCHEMAS[chosen.schema_type],
             "subject": chosen.subject,
             "schema_id": chosen.id,
@@ -172,12 +172,12 @@ class _Stream:
         }
         return data
 
-    def _choose(self, choice: Choice) -> Chosen:
+    def _choose(self, choice: SchemaSelector) -> ResolvedSchema:
         if choice not in self._chosen:
             try:
                 self._chosen[choice] = self.caller.subjects.chosen(choice)
             except (ApiError, ClientError) as error:
-                self._chosen[choice] = error if isinstance(error, ApiError) else explained_v3(error)
+                self._chosen[choice] = error if isinstance(error, ApiError) else to_api_error_v3(error)
         chosen = self._chosen[choice]
         if isinstance(chosen, ApiError):
             raise chosen.with_traceback(None)
@@ -193,7 +193,7 @@ class _Stream:
             "partition_id": outcome.partition,
             "offset": outcome.offset,
             "timestamp": time_of(outcome.timestamp),
-            **converted.told,
+            **converted.fields,
         }
 
 
@@ -212,7 +212,7 @@ def _without_schema(kind: str, given: _Data) -> bytes:
     return value.encode()
 
 
-def _choice(topic: str, part: str, kind: str, given: _Data) -> Choice:
+def _choice(topic: str, part: str, kind: str, given: _Data) -> SchemaSelector:
     if bool(kind) != (given.schema is not None):
         raise SerializationError(
             "type and schema go together; leave out both to use schema_id, schema_version or the latest"
@@ -225,13 +225,13 @@ def _choice(topic: str, part: str, kind: str, given: _Data) -> Choice:
     if strategy not in _STRATEGIES:
         raise SerializationError(f"subject_name_strategy must be one of {', '.join(_STRATEGIES)}")
     definition = None if given.schema is None else Definition(given.schema, _TYPES_WITH_SCHEMA[kind])
-    return Choice(topic, part, given.schema_id, definition, given.schema_version, given.subject, strategy)
+    return SchemaSelector(topic, part, given.schema_id, definition, given.schema_version, given.subject, strategy)
 
 
 def _failure(error: ApiError | ClientError) -> dict[str, Any]:
-    answer = error if isinstance(error, ApiError) else explained_v3(error)
-    return {"error_code": answer.code, "message": str(answer).encode(errors="replace").decode()}
+    response = error if isinstance(error, ApiError) else to_api_error_v3(error)
+    return {"error_code": response.code, "message": str(response).encode(errors="replace").decode()}
 
 
-def _lines(answers: Sequence[dict[str, Any]]) -> bytes:
-    return b"".join(msgspec.json.encode(each) + b"\r\n" for each in answers)
+def _lines(responses: Sequence[dict[str, Any]]) -> bytes:
+    return b"".join(msgspec.json.encode(each) + b"\r\n" for each in responses)

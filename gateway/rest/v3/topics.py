@@ -23,7 +23,7 @@ from gateway.rest.callers import Body, Call
 from gateway.rest.errors import INVALID_PAYLOAD, NOT_FOUND
 from gateway.rest.v2.topics import offsets_of, partition_of, topic_of
 from gateway.rest.v3.clusters import broker
-from gateway.rest.v3.configs import Change
+from gateway.rest.v3.configs import ConfigChange
 from gateway.rest.v3.resources import Cluster, Handler, Resource, listed, one_of
 from protocol.topic_names import topic_name_problem
 
@@ -37,7 +37,7 @@ class _Creation(Body):
     partitions_count: Int32 | None = None
     replication_factor: Int16 | None = None
     replicas_assignments: dict[int, list[Int32]] | None = None
-    configs: list[Change] | None = None
+    configs: list[ConfigChange] | None = None
     validate_only: bool = False
 
 

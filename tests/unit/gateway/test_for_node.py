@@ -13,7 +13,7 @@ from starlette.responses import PlainTextResponse
 
 from client.errors import ClientError
 from gateway import for_node
-from gateway.http.service import OnDemand, Service
+from gateway.http.service import LazyService, Service
 from tests.support.asgi import ask
 
 
@@ -22,7 +22,7 @@ def ends(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """The two ends of the standard input of the process."""
     theirs, ours = os.pipe()
     monkeypatch.setattr(for_node, "CHANNEL", theirs)
-    monkeypatch.setattr(for_node, "LOOK_S", 0)
+    monkeypatch.setattr(for_node, "CHECK_INTERVAL_S", 0)
     yield SimpleNamespace(theirs=theirs, ours=ours)
     os.close(theirs)
 
@@ -37,7 +37,7 @@ def test_it_ends_with_the_node(ends: Any) -> None:
 @pytest.mark.parametrize(("asked_until", "busy_until", "end"), [(1, 0, 10), (100, 0, 110), (1, 200, 210)])
 def test_it_ends_when_nobody_needs_it(ends: Any, asked_until: int, busy_until: int, end: int) -> None:
     now = -1
-    service = OnDemand(lambda: Service(PlainTextResponse(""), is_busy=lambda: now < busy_until))
+    service = LazyService(lambda: Service(PlainTextResponse(""), is_busy=lambda: now < busy_until))
 
     def clock() -> float:
         nonlocal now
@@ -58,8 +58,8 @@ def test_a_service_is_made_once_at_its_first_request() -> None:
         happened.append("made")
         return Service(PlainTextResponse("here"), close=lambda: happened.append("closed"))
 
-    OnDemand(make).close()
-    service = OnDemand(make)
+    LazyService(make).close()
+    service = LazyService(make)
     assert not happened and not service.is_busy()
     assert [ask(service, "/").text for _ in range(2)] == ["here", "here"]
     service.close()
@@ -70,5 +70,5 @@ def test_a_service_that_cannot_start_names_the_cause() -> None:
     def make() -> Service:
         raise ClientError("the level must be NONE")
 
-    answer = ask(OnDemand(make), "/")
+    answer = ask(LazyService(make), "/")
     assert answer.status == 500 and "cannot start: the level must be NONE" in answer.text

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from starlette.responses import PlainTextResponse
 
-from gateway.http.access import Access
+from gateway.http.access import AccessKeyMiddleware
 from tests.support.asgi import ask
 
-LOCKED = Access(PlainTextResponse("inside"), "the-key", lambda request: PlainTextResponse("locked", 401))
+LOCKED = AccessKeyMiddleware(PlainTextResponse("inside"), "the-key", lambda request: PlainTextResponse("locked", 401))
 
 
 def test_the_address_with_the_key_opens_all_pages() -> None:

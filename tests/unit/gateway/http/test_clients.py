@@ -7,7 +7,7 @@ import pytest
 from client.addresses import Address
 from client.client import Client
 from client.errors import UnreachableError
-from gateway.http.clients import AGE_S, Clients
+from gateway.http.clients import AGE_S, ClientPool
 
 
 class Closed(Client):
@@ -19,7 +19,7 @@ class Closed(Client):
 
 def test_a_client_serves_one_after_the_other_until_it_is_old() -> None:
     now = 0.0
-    clients = Clients(lambda: Closed([Address("127.0.0.1", 1)]), lambda: now)
+    clients = ClientPool(lambda: Closed([Address("127.0.0.1", 1)]), lambda: now)
     with clients.lend() as first, clients.lend() as second:
         assert first is not second
     with clients.lend() as third:
@@ -31,7 +31,7 @@ def test_a_client_serves_one_after_the_other_until_it_is_old() -> None:
 
 
 def test_after_a_refusal_it_is_used_again_and_after_a_fault_it_is_not() -> None:
-    clients = Clients(lambda: Closed([Address("127.0.0.1", 1)]))
+    clients = ClientPool(lambda: Closed([Address("127.0.0.1", 1)]))
     with pytest.raises(UnreachableError), clients.lend() as first:
         raise UnreachableError("no answer")
     with pytest.raises(ValueError), clients.lend() as second:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from gateway.http.sessions import (
     ATTEMPTS_MAX,
     ATTEMPTS_S,
-    GUESSERS_MAX,
     IDLE_S,
     LIFE_S,
     SESSIONS_MAX,
-    Attempts,
+    SOURCES_MAX,
+    LoginRateLimiter,
     Sessions,
 )
 
@@ -36,11 +36,11 @@ def test_the_session_that_was_used_least_recently_makes_room() -> None:
 
 def test_a_guesser_waits_and_others_do_not() -> None:
     now_s = 0.0
-    attempts = Attempts(lambda: now_s)
+    attempts = LoginRateLimiter(lambda: now_s)
     assert [attempts.allow("a") for _ in range(ATTEMPTS_MAX + 1)] == [True] * ATTEMPTS_MAX + [False]
     for _ in range(ATTEMPTS_MAX + 1):
         assert attempts.allow("b")
         attempts.forgive("b")
     now_s = ATTEMPTS_S
     assert attempts.allow("a")
-    assert sum(attempts.allow(str(each)) for each in range(2 * GUESSERS_MAX)) == GUESSERS_MAX - 1
+    assert sum(attempts.allow(str(each)) for each in range(2 * SOURCES_MAX)) == SOURCES_MAX - 1

@@ -9,8 +9,8 @@ from typing import Any
 from gateway.http.api import Api, Request, Routes
 from gateway.registry.calls.call import Call, take_context
 from gateway.registry.calls.media import check_media, content_type
-from gateway.registry.calls.table import TABLE, Row, Way
-from gateway.registry.state.records import Change, Config
+from gateway.registry.calls.table import TABLE, ExecutionMode, Route
+from gateway.registry.state.records import Config, TopicRecord
 from gateway.registry.state.state import State
 from tests.support.asgi import ask
 
@@ -18,21 +18,21 @@ NEW_CLIENT = {"confluent-accept-unknown-properties": "true"}
 
 
 class InMemory:
-    def __init__(self, records: list[Change] | None = None) -> None:
+    def __init__(self, records: list[TopicRecord] | None = None) -> None:
         self.state = State(Config(compatibility_level="BACKWARD"))
-        self.records: list[Change] = []
+        self.records: list[TopicRecord] = []
         self._routes = Routes((row.method, row.pattern, partial(self._answer, row)) for row in TABLE)
         self.api = Api(self._route, content_type)
         self.append(*(records or ()))
 
-    def append(self, *records: Change) -> list[str | None]:
+    def append(self, *records: TopicRecord) -> list[str | None]:
         self.records += records
         return [self.state.apply(*each) for each in records]
 
     def write(self, key: dict[str, Any], value: dict[str, Any] | bytes | None) -> str | None:
         """Appends a record of another registry. Returns the reason if it does not count."""
         data = json.dumps(value).encode() if isinstance(value, dict) else value
-        return self.append(Change(json.dumps(key, separators=(",", ":")).encode(), data))[0]
+        return self.append(TopicRecord(json.dumps(key, separators=(",", ":")).encode(), data))[0]
 
     def compacted(self) -> InMemory:
         """Returns a registry that starts after the cleaner has left the last record of each key, and no tombstone."""
@@ -71,9 +71,9 @@ class InMemory:
         take_context(request)
         return await self._routes(request)
 
-    async def _answer(self, row: Row, request: Request) -> Any:
+    async def _answer(self, row: Route, request: Request) -> Any:
         answer = row.answer(Call(request, await request.body(), self.state))
-        if row.way is not Way.CHANGING:
+        if row.mode is not ExecutionMode.CHANGING:
             return answer
         assert not any(self.append(*answer.changes))
         return answer.answer

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gateway.registry.state import parser
-from gateway.registry.state.records import Change
+from gateway.registry.state.records import TopicRecord
 from tests.support.registry import record_schema
 from tests.unit.gateway.registry.in_memory import InMemory
 
@@ -124,15 +124,15 @@ def test_associations_of_confluents_registry_are_served(registry: InMemory) -> N
 @pytest.mark.parametrize(
     "record",
     [
-        Change(b"", b"{}"),
-        Change(b"\xff", None),
-        Change(b'{"keytype":"NEW"}', b"{}"),
-        Change(b'{"keytype":"SCHEMA","subject":"a","version":1}', b"{}"),
-        Change(b'{"keytype":"MODE"}', b'{"x":' + b"[" * 100_000),
+        TopicRecord(b"", b"{}"),
+        TopicRecord(b"\xff", None),
+        TopicRecord(b'{"keytype":"NEW"}', b"{}"),
+        TopicRecord(b'{"keytype":"SCHEMA","subject":"a","version":1}', b"{}"),
+        TopicRecord(b'{"keytype":"MODE"}', b'{"x":' + b"[" * 100_000),
     ],
     ids=range(5),
 )
-def test_a_broken_record_is_skipped(registry: InMemory, record: Change) -> None:
+def test_a_broken_record_is_skipped(registry: InMemory, record: TopicRecord) -> None:
     registry.register("a", ONE)
     assert registry.append(record) != [None]
     assert registry.get("/schemas/ids/1") == ONE

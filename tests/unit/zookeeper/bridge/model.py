@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from client.addresses import Address
-from client.client import Client, ClusterView, Node
+from client.client import Client, ClusterMetadata, Node
 from client.errors import UnreachableError
 from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
@@ -95,15 +95,15 @@ class ModelCluster(Client):
     def retry(self, attempt: Callable[[], T]) -> T:
         return attempt()
 
-    def view(self) -> ClusterView:
+    def view(self) -> ClusterMetadata:
         if self.is_away:
             raise UnreachableError("nobody is there")
-        return ClusterView(CLUSTER_ID, 1, self.brokers)
+        return ClusterMetadata(CLUSTER_ID, 1, self.brokers)
 
-    def ask(self, request: Message, answer: type[Any], to: int = 0, **_: object) -> Any:
+    def ask(self, request: Message, response_type: type[Any], to: int = 0, **_: object) -> Any:
         self.view()
         response = getattr(self, f"_{type(request).__name__.removesuffix('Request')}")(request)
-        assert isinstance(response, answer)
+        assert isinstance(response, response_type)
         return response
 
     def _DescribeQuorum(self, request: DescribeQuorumRequest) -> DescribeQuorumResponse:

@@ -58,11 +58,11 @@ class Cluster(ModelCluster):
         self.mortal = mortal
         self.fails: Callable[[], bool] = lambda: False
 
-    def ask(self, request: Message, answer: type[Any], to: int = 0, **options: object) -> Any:
+    def ask(self, request: Message, response_type: type[Any], to: int = 0, **options: object) -> Any:
         before = len(self.asked)
         if self.fails():
             raise UnreachableError("lost on its way there")
-        response = super().ask(request, answer, to, **options)
+        response = super().ask(request, response_type, to, **options)
         if self.fails():
             raise UnreachableError("lost on its way back")
         if len(self.asked) > before:

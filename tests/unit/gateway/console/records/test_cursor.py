@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 
 from client.errors import ClientError
-from gateway.console.records.cursor import Cursor, Span, Way, parse_cursor
+from gateway.console.records.cursor import Cursor, Direction, Span, parse_cursor
 
 
 def test_what_is_done_is_left_out() -> None:
-    cursor = Cursor(Way.FORWARDS, {0: Span(5, 10), 1: Span(7, 7), 12: Span(0, 3)}, 400)
+    cursor = Cursor(Direction.FORWARDS, {0: Span(5, 10), 1: Span(7, 7), 12: Span(0, 3)}, 400)
     assert (str(cursor), cursor.left) == ("f.400.0-5-10_12-0-3", 8)
     assert parse_cursor(str(cursor)).spans == {0: Span(5, 10), 12: Span(0, 3)}
 
 
 def test_a_live_one_keeps_all_partitions() -> None:
-    cursor = Cursor(Way.LIVE, {0: Span(5, 5)})
+    cursor = Cursor(Direction.LIVE, {0: Span(5, 5)})
     assert parse_cursor(str(cursor)) == cursor
 
 

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from gateway.console.records.shown import Shown, shown
+from gateway.console.records.shown import Preview, shown
 
 
 @pytest.mark.parametrize(
     ("data", "expected"),
     [
-        (None, Shown("null", "null", 0)),
-        (b"", Shown("nothing", "empty", 0)),
-        (b"a\nb", Shown("text", r"a\nb", 3)),
-        (b"\x1b[2J", Shown("text", r"\x1b[2J", 4)),
-        (b"\x00\x00\x00\x00\x05abc", Shown("binary", r"\x00\x00\x00\x00\x05abc", 8)),
-        (b"\xff\xfe", Shown("binary", r"\xff\xfe", 2)),
+        (None, Preview("null", "null", 0)),
+        (b"", Preview("nothing", "empty", 0)),
+        (b"a\nb", Preview("text", r"a\nb", 3)),
+        (b"\x1b[2J", Preview("text", r"\x1b[2J", 4)),
+        (b"\x00\x00\x00\x00\x05abc", Preview("binary", r"\x00\x00\x00\x00\x05abc", 8)),
+        (b"\xff\xfe", Preview("binary", r"\xff\xfe", 2)),
     ],
 )
-def test_a_line(data: bytes | None, expected: Shown) -> None:
+def test_a_line(data: bytes | None, expected: Preview) -> None:
     assert shown(data) == expected
 
 
@@ -39,5 +39,5 @@ def test_bytes_are_spread_as_hexdump_does() -> None:
 
 def test_a_beginning_ends_with_a_whole_character() -> None:
     data = "ü".encode() * 10
-    assert shown(data, 5) == Shown("text", "üü", 20, is_cut=True)
+    assert shown(data, 5) == Preview("text", "üü", 20, is_cut=True)
     assert shown(b"\xff" + data, 5).kind == "binary"

@@ -10,45 +10,45 @@ from hmac import compare_digest
 from typing import Final, Protocol
 
 from client.errors import LoginRefusedError
-from gateway.console.site import Site
-from gateway.http.logins import BEARER, WITH_PASSWORD, Credentials, Logins, Password, Visitor
+from gateway.console.user_context import UserContext
+from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
-SITES_MAX: Final = 100
+CONTEXTS_MAX: Final = 100
 """So many logins keep their looks and findings. Others get theirs anew when they return."""
 
 
-class Door(Protocol):
+class Authenticator(Protocol):
     def fields(self) -> Collection[str]:
         """Returns the fields of the form: some of user, password and bearer. Raises ClientError."""
 
-    def site(self, credentials: Credentials) -> Site:
+    def user_context(self, credentials: Credentials) -> UserContext:
         """Is asked at each request. Raises LoginRefused, or another ClientError if the cluster cannot be asked."""
 
 
-class OwnPassword:
+class PasswordAuthenticator:
     """All visitors who know the password use the console's own login."""
 
-    def __init__(self, password: str, site: Site) -> None:
+    def __init__(self, password: str, user_context: UserContext) -> None:
         self._digest = _digest(password)
-        self._site = site
+        self._user_context = user_context
 
     def fields(self) -> Collection[str]:
         return ("password",)
 
-    def site(self, credentials: Credentials) -> Site:
+    def user_context(self, credentials: Credentials) -> UserContext:
         if not isinstance(credentials, Password) or not compare_digest(_digest(credentials.password), self._digest):
             raise LoginRefusedError("This is not the password of the console")
-        return self._site
+        return self._user_context
 
 
-class KafkaUsers:
+class SaslAuthenticator:
     """Each login has a site of its own, and the cluster's ACLs decide what gets into it."""
 
-    def __init__(self, logins: Logins, new_site: Callable[[Visitor, Credentials], Site]) -> None:
+    def __init__(self, logins: Logins, new_context: Callable[[AuthenticatedUser, Credentials], UserContext]) -> None:
         self._logins = logins
-        self._new_site = new_site
+        self._new_context = new_context
         self._lock = threading.Lock()
-        self._sites: OrderedDict[Credentials, Site] = OrderedDict()
+        self._contexts: OrderedDict[Credentials, UserContext] = OrderedDict()
         """By the whole credentials, because one name may stand for two principals: a user's, and a token's."""
 
     def fields(self) -> Collection[str]:
@@ -61,14 +61,14 @@ class KafkaUsers:
             )
         return [*found, "bearer"] if BEARER in offered else found
 
-    def site(self, credentials: Credentials) -> Site:
-        visitor = self._logins.visitor(credentials)
+    def user_context(self, credentials: Credentials) -> UserContext:
+        user = self._logins.authenticate(credentials)
         with self._lock:
-            site = self._sites.pop(credentials, None) or self._new_site(visitor, credentials)
-            self._sites[credentials] = site
-            if len(self._sites) > SITES_MAX:
-                self._sites.popitem(last=False)
-        return site._replace(clients=visitor.clients)
+            user_context = self._contexts.pop(credentials, None) or self._new_context(user, credentials)
+            self._contexts[credentials] = user_context
+            if len(self._contexts) > CONTEXTS_MAX:
+                self._contexts.popitem(last=False)
+        return user_context._replace(clients=user.clients)
 
 
 def _digest(password: str) -> bytes:

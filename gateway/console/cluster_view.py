@@ -26,7 +26,7 @@ class TopicRow(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Scene:
+class ClusterView:
     snapshot: Snapshot
     look: OffsetSample
     rates: Rates

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from gateway.http.api import ApiError
 from gateway.registry.state import errors
 from gateway.registry.state.contracts import check_rules
-from gateway.registry.state.deleting import check_unreferenced, check_writable, erasing
-from gateway.registry.state.records import CONFIG, MODE, Change, Config, Mode, Outcome, change, scope_key
+from gateway.registry.state.deletion import check_unreferenced, check_writable, erasing
+from gateway.registry.state.records import CONFIG, MODE, Config, Mode, Outcome, TopicRecord, change, scope_key
 from gateway.registry.state.state import READONLY_OVERRIDE, READWRITE, State
 from gateway.registry.state.subjects import ABOVE_CONTEXTS, check_scope, context_of, split
 from schemas.levels import Level
@@ -82,7 +82,7 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
     return Outcome(mode, [*changes, change(scope_key(MODE, scope), Mode(subject=scope or None, mode=mode))])
 
 
-def _clearing(state: State, scope: str) -> list[Change]:
+def _clearing(state: State, scope: str) -> list[TopicRecord]:
     """Returns the records that make room for an import. Tombstones do it, since Karapace ignores CLEAR_SUBJECT."""
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):

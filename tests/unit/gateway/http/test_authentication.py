@@ -7,8 +7,8 @@ from base64 import b64encode
 import pytest
 
 from client.errors import LoginRefusedError
+from gateway.http.authentication import credentials_of
 from gateway.http.logins import Password, Token
-from gateway.http.visitors import credentials_of
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "latin-1"])

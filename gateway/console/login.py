@@ -11,14 +11,14 @@ from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from client.errors import ClientError, LoginRefusedError, with_remedy
-from gateway.console.asked import Fields
-from gateway.console.doors import Door
+from gateway.console.auth import Authenticator
 from gateway.console.pages import Pages, address
-from gateway.console.site import SITE, Site
+from gateway.console.request_context import Fields
+from gateway.console.user_context import USER_CONTEXT, UserContext
 from gateway.http.access import OPEN_PATHS, cookie_of, here, within
 from gateway.http.forms import form_of
 from gateway.http.logins import Credentials, Password, Token
-from gateway.http.sessions import Attempts, Sessions
+from gateway.http.sessions import LoginRateLimiter, Sessions
 
 LOG_IN: Final = "/login"
 LOG_OUT: Final = "/logout"
@@ -27,32 +27,32 @@ FORM_BYTES_MAX: Final = 128 << 10
 """Anybody can send this form, and it needs no more for a token."""
 
 
-def open_to_all(app: ASGIApp, site: Site) -> ASGIApp:
+def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:
     async def enter(scope: Scope, receive: Receive, send: Send) -> None:
-        await app({**scope, SITE: site}, receive, send)
+        await app({**scope, USER_CONTEXT: user_context}, receive, send)
 
     return enter
 
 
-class Entrance:
+class LoginMiddleware:
     """Serves the login page, and leads every request without a session there."""
 
-    def __init__(self, app: ASGIApp, door: Door, pages: Pages) -> None:
+    def __init__(self, app: ASGIApp, authenticator: Authenticator, pages: Pages) -> None:
         self._app = app
-        self._door = door
+        self._authenticator = authenticator
         self._pages = pages
         self._sessions: Sessions[Credentials] = Sessions()
-        self._attempts = Attempts()
+        self._attempts = LoginRateLimiter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
         try:
-            answer = await self._answer(request)
+            response = await self._route(request)
         except (ClientError, HTTPException) as error:
-            answer = self._pages.failure(request, error)
-        await answer(scope, receive, send)
+            response = self._pages.failure(request, error)
+        await response(scope, receive, send)
 
-    async def _answer(self, request: Request) -> ASGIApp:
+    async def _route(self, request: Request) -> ASGIApp:
         path, is_post = request.scope["path"], request.method == "POST"
         if path.startswith(OPEN_PATHS):
             return self._app
@@ -62,13 +62,13 @@ class Entrance:
         if path == LOG_OUT and is_post:
             await form_of(request, FORM_BYTES_MAX)
             self._sessions.end(token)
-            answer = RedirectResponse(LOG_IN, 303)
-            answer.delete_cookie(cookie_of(request, COOKIE))
-            return answer
+            response = RedirectResponse(LOG_IN, 303)
+            response.delete_cookie(cookie_of(request, COOKIE))
+            return response
         credentials = self._sessions.find(token)
         if credentials is not None:
             try:
-                request.scope[SITE] = await run_in_threadpool(self._door.site, credentials)
+                request.scope[USER_CONTEXT] = await run_in_threadpool(self._authenticator.user_context, credentials)
                 return self._app
             except LoginRefusedError:
                 self._sessions.end(token)  # The password was changed, or the token has expired.
@@ -78,28 +78,28 @@ class Entrance:
         filled = Fields(await form_of(request, FORM_BYTES_MAX))
         bearer = filled["bearer"].strip()
         # A guesser gains nothing by a name that the door does not look at.
-        has_name = not bearer and "user" in await run_in_threadpool(self._door.fields)
+        has_name = not bearer and "user" in await run_in_threadpool(self._authenticator.fields)
         user = filled["user"].strip() if has_name else ""
         credentials = Token(bearer) if bearer else Password(user, filled["password"])
-        guesser = f"{request.client.host if request.client else ''} {user}"
-        if not self._attempts.allow(guesser):
+        source = f"{request.client.host if request.client else ''} {user}"
+        if not self._attempts.allow(source):
             return await self._form(request, filled, 429, "Too many logins have failed: try again in a minute")
         try:
-            await run_in_threadpool(self._door.site, credentials)
+            await run_in_threadpool(self._authenticator.user_context, credentials)
         except LoginRefusedError as error:
             return await self._form(request, filled, 403, str(error))
-        self._attempts.forgive(guesser)
+        self._attempts.forgive(source)
         cookie = cookie_of(request, COOKIE)
         self._sessions.end(request.cookies.get(cookie, ""))
-        answer = RedirectResponse(within(request.query_params.get("next", "/")), 303)
+        response = RedirectResponse(within(request.query_params.get("next", "/")), 303)
         # Behind a proxy, only the Origin shows that the browser speaks TLS.
         is_secure = request.headers.get("origin", "").startswith("https:")
-        answer.set_cookie(cookie, self._sessions.begin(credentials), httponly=True, samesite="lax", secure=is_secure)
-        return answer
+        response.set_cookie(cookie, self._sessions.begin(credentials), httponly=True, samesite="lax", secure=is_secure)
+        return response
 
     async def _form(self, request: Request, filled: Fields, status: int = 200, problem: str = "") -> Response:
         try:
-            wanted = await run_in_threadpool(self._door.fields)
+            wanted = await run_in_threadpool(self._authenticator.fields)
         except ClientError as error:
             wanted, status, problem = (), 502, with_remedy(error)
         return self._pages.show(request, "login.html", status, wanted=wanted, user=filled["user"], problem=problem)

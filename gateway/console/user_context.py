@@ -8,16 +8,16 @@ from starlette.requests import Request
 
 from client.schemas.serde import Serde
 from gateway.console.doctor import Doctor
-from gateway.console.looks import Looks
-from gateway.http.clients import Clients
+from gateway.console.poller import ClusterPoller
+from gateway.http.clients import ClientPool
 
-SITE: Final = "barnabas.site"
+USER_CONTEXT: Final = "barnabas.user_context"
 """The key under which a request has its site, once its visitor is let in."""
 
 
-class Site(NamedTuple):
-    clients: Clients
-    looks: Looks
+class UserContext(NamedTuple):
+    clients: ClientPool
+    poller: ClusterPoller
     doctor: Doctor
     serde: Serde | None = None
     """None without a registry."""
@@ -25,7 +25,7 @@ class Site(NamedTuple):
     """The visitor's name; empty where all visitors use the console's own login."""
 
 
-class Setup(NamedTuple):
+class ConsoleConfig(NamedTuple):
     """The same for all visitors."""
 
     bootstrap: str
@@ -36,6 +36,6 @@ class Setup(NamedTuple):
     has_registry: bool = False
 
 
-def site_of(request: Request) -> Site | None:
-    site: Site | None = request.scope.get(SITE)
-    return site
+def user_context_of(request: Request) -> UserContext | None:
+    user_context: UserContext | None = request.scope.get(USER_CONTEXT)
+    return user_context

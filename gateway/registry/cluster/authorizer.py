@@ -14,9 +14,9 @@ from starlette.concurrency import run_in_threadpool
 from client.client import Client
 from client.errors import UnreachableError, check
 from gateway.http.api import ApiError
-from gateway.http.clients import Clients
-from gateway.http.logins import Visitor
-from gateway.registry.state.errors import NO_RIGHT
+from gateway.http.clients import ClientPool
+from gateway.http.logins import AuthenticatedUser
+from gateway.registry.state.errors import FORBIDDEN
 from protocol.acls import Operation
 from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -27,33 +27,33 @@ _WITH_OPERATIONS: Final = 8
 """The first version of Metadata that tells a user's rights."""
 
 
-class Rights:
+class Authorizer:
     """It serves one event loop."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
-        self._known: WeakKeyDictionary[Clients, tuple[float, int]] = WeakKeyDictionary()
+        self._known: WeakKeyDictionary[ClientPool, tuple[float, int]] = WeakKeyDictionary()
         """For each login, until when its operations count."""
 
-    async def check(self, visitor: Visitor, changes: bool) -> None:
+    async def check(self, user: AuthenticatedUser, changes: bool) -> None:
         """Raises ApiError without the right, and ClientError if the cluster cannot be asked."""
         enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
-        until_s, operations = self._known.get(visitor.clients, (0.0, 0))
+        until_s, operations = self._known.get(user.clients, (0.0, 0))
         if time.monotonic() >= until_s or not operations & enough:
-            operations = await run_in_threadpool(self._operations, visitor)
-            self._known[visitor.clients] = time.monotonic() + GOOD_S, operations
+            operations = await run_in_threadpool(self._operations, user)
+            self._known[user.clients] = time.monotonic() + GOOD_S, operations
         if not operations & enough:
             action, right = ("change", "write") if changes else ("read", "read")
             raise ApiError(
-                NO_RIGHT,
-                f"{visitor.name} may not {action} schemas: that takes the right to {right} topic {self._topic}",
+                FORBIDDEN,
+                f"{user.name} may not {action} schemas: that takes the right to {right} topic {self._topic}",
             )
 
-    def _operations(self, visitor: Visitor) -> int:
-        with visitor.clients.lend() as client:
-            return client.retry(lambda: self._asked(client))
+    def _operations(self, user: AuthenticatedUser) -> int:
+        with user.clients.lend() as client:
+            return client.retry(lambda: self._fetch_operations(client))
 
-    def _asked(self, client: Client) -> int:
+    def _fetch_operations(self, client: Client) -> int:
         request = MetadataRequest(
             topics=[MetadataRequest.MetadataRequestTopic(name=self._topic)],
             allow_auto_topic_creation=False,

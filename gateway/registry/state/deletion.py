@@ -9,17 +9,17 @@ from msgspec.structs import replace
 
 from gateway.http.api import ApiError
 from gateway.registry.state import errors
-from gateway.registry.state.finding import missing, numbered
+from gateway.registry.state.lookup import missing, numbered
 from gateway.registry.state.records import (
     CONFIG,
     DELETE_SUBJECT,
     MODE,
     NOOP,
-    Change,
     Deletion,
     HighestIds,
     Key,
     Outcome,
+    TopicRecord,
     Version,
     change,
     context_key,
@@ -52,7 +52,7 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
                 )
 
 
-def erasing(state: State, versions: Sequence[Version]) -> list[Change]:
+def erasing(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
     """Returns the records that remove versions for good, the newest first, since it may refer to an older one."""
     if not versions:
         return []
@@ -101,6 +101,6 @@ def delete_context(state: State, context: str) -> Outcome[None]:
     return Outcome(None, state.tombstones([context_key(context)] if context in state.recorded_contexts else []))
 
 
-def _without_settings(state: State, subject: str) -> list[Change]:
+def _without_settings(state: State, subject: str) -> list[TopicRecord]:
     kinds = {MODE: subject in state.modes, CONFIG: subject in state.configs}
     return state.tombstones(scope_key(kind, subject) for kind, is_set in kinds.items() if is_set)

@@ -13,8 +13,8 @@ from admin.name_matching import UnknownNameError, unknown_name_error
 from client.client import Client
 from client.offsets import leaders
 from client.schemas.serde import Serde
-from gateway.console.scene import Scene
-from gateway.console.site import site_of
+from gateway.console.cluster_view import ClusterView
+from gateway.console.user_context import user_context_of
 
 
 class Fields(dict[str, str]):
@@ -24,14 +24,14 @@ class Fields(dict[str, str]):
         return ""
 
 
-class Asked(ExitStack):
+class RequestContext(ExitStack):
     """Borrows a client at its first use, and gives it back at the end of the `with` block."""
 
     def __init__(self, request: Request, filled: Mapping[str, str] | None = None) -> None:
         super().__init__()
-        site = site_of(request)
-        assert site is not None
-        self.site = site
+        user_context = user_context_of(request)
+        assert user_context is not None
+        self.user_context = user_context
         self.path = request.path_params
         """The names in the path of the address, such as `topic`."""
         self.fields = Fields({**request.query_params, **(filled or {})})
@@ -39,26 +39,26 @@ class Asked(ExitStack):
 
     @cached_property
     def client(self) -> Client:
-        return self.enter_context(self.site.clients.lend())
+        return self.enter_context(self.user_context.clients.lend())
 
     @property
     def serde(self) -> Serde:
         """Raises ClientError without a registry."""
-        if self.site.serde is None:
+        if self.user_context.serde is None:
             raise UnknownNameError("This console knows no Schema Registry: start it with `--schema-registry URL`")
-        return self.site.serde
+        return self.user_context.serde
 
     @cached_property
-    def scene(self) -> Scene:
-        return self.site.looks.scene()
+    def cluster(self) -> ClusterView:
+        return self.user_context.poller.cluster()
 
     @cached_property
     def topic(self) -> Topic:
         """The topic in the path. Raises ClientError if there is none, or if the visitor may not see it."""
         name = self.path["topic"]
-        if name not in self.scene.topics and len(name) <= 249 and leaders(self.client, [name]):
-            self.site.looks.refresh()  # The topic is newer than the last look.
-            self.scene = self.site.looks.scene()
-        if name not in self.scene.topics:
-            raise unknown_name_error(name, self.scene.topics, "topic")
-        return self.scene.topics[name]
+        if name not in self.cluster.topics and len(name) <= 249 and leaders(self.client, [name]):
+            self.user_context.poller.refresh()  # The topic is newer than the last look.
+            self.cluster = self.user_context.poller.cluster()
+        if name not in self.cluster.topics:
+            raise unknown_name_error(name, self.cluster.topics, "topic")
+        return self.cluster.topics[name]

@@ -13,16 +13,16 @@ from msgspec.structs import replace
 
 from gateway.http.api import ApiError
 from gateway.registry.state import errors
-from gateway.registry.state.configuring import FORWARD, IMPORT, level_named
+from gateway.registry.state.configs import FORWARD, IMPORT, level_named
 from gateway.registry.state.contracts import VERSION_PROPERTY, Metadata, check_rules, layered, property_of
-from gateway.registry.state.deleting import check_writable
-from gateway.registry.state.drafts import Draft, Offer, lenient_draft
-from gateway.registry.state.finding import LATEST
+from gateway.registry.state.deletion import check_writable
+from gateway.registry.state.drafts import Draft, RegisterSchemaRequest, lenient_draft
+from gateway.registry.state.lookup import LATEST
 from gateway.registry.state.records import (
     NUMBER_MAX,
     TENANT,
-    Change,
     Outcome,
+    TopicRecord,
     Version,
     change,
     context_key,
@@ -37,53 +37,55 @@ SENTENCES_MAX: Final = 5
 """A refusal begins with so many reasons in plain words. Its details have all."""
 
 
-class Objection(NamedTuple):
+class CompatibilityFailure(NamedTuple):
     reasons: str
     """In plain words."""
     messages: list[str]
     """In the form of Confluent's registry."""
 
 
-def registered(state: State, subject: str, offer: Offer, normalizes: bool) -> Version | None:
+def registered(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Version | None:
     """Returns the version that makes a registration needless. It takes no leader. Raises ApiError."""
-    _check_offer(subject, offer)
+    _check_request(subject, request)
     latest = state.latest(subject)
     if latest is None:
         return None
-    draft = lenient_draft(state, subject, _completed(offer, latest), normalizes)
+    draft = lenient_draft(state, subject, _completed(request, latest), normalizes)
     config = draft.config
     has_layers = (
         config.default_metadata or config.override_metadata or config.default_rule_set or config.override_rule_set
     )
     whole = draft.version if _imports(state, subject) else draft.inheriting()
-    number = latest.version if offer.version == LATEST else offer.version
+    number = latest.version if request.version == LATEST else request.version
     for version in (whole,) if has_layers or whole == draft.version else (draft.version, whole):
         for found in draft.same(version):
-            if number in (None, 0, found.version) and _id_of(offer) in (None, found.id):
+            if number in (None, 0, found.version) and _id_of(request) in (None, found.id):
                 return found
     return None
 
 
-def register(state: State, subject: str, offer: Offer, normalizes: bool) -> Outcome[Version]:
+def register(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Outcome[Version]:
     """Raises ApiError."""
-    known = registered(state, subject, offer, normalizes)
+    known = registered(state, subject, request, normalizes)
     if known is not None:
         return Outcome(known)
-    imports = _check_mode(state, subject, offer)
-    draft = Draft(state, subject, _completed(offer, state.latest(subject)), normalizes, is_new=not imports)
-    new = _numbered(state, draft.version if imports else draft.inheriting(), offer, imports)
-    if not imports and (objection := objection_to(state, draft, new, state.newest_first(subject))) is not None:
+    imports = _check_mode(state, subject, request)
+    draft = Draft(state, subject, _completed(request, state.latest(subject)), normalizes, is_new=not imports)
+    new = _numbered(state, draft.version if imports else draft.inheriting(), request, imports)
+    if not imports and (failure := check_compatibility(state, draft, new, state.newest_first(subject))) is not None:
         raise ApiError(
             errors.INCOMPATIBLE,
             f'Schema being registered is incompatible with an earlier schema for subject "{subject}" '
-            f"({objection.reasons}), details: [{', '.join(objection.messages)}]",
+            f"({failure.reasons}), details: [{', '.join(failure.messages)}]",
         )
-    new = replace(new, id=_id_for(state, draft, new, _id_of(offer)))
+    new = replace(new, id=_id_for(state, draft, new, _id_of(request)))
     # The new record comes first, so that readers know the id at every moment.
     return Outcome(new, [*_opening(state, context_of(subject)), change(schema_key(new), new), *_superseded(state, new)])
 
 
-def objection_to(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Objection | None:
+def check_compatibility(
+    state: State, draft: Draft, new: Version, earlier: Iterable[Version]
+) -> CompatibilityFailure | None:
     """`earlier` has the newest version first. Raises ApiError."""
     config, earlier = draft.config, iter(earlier)
     newest = list(islice(earlier, 1))
@@ -94,7 +96,7 @@ def objection_to(state: State, draft: Draft, new: Version, earlier: Iterable[Ver
         messages += conflict.messages()
     validates = "true" if config.validate_fields else "false"
     settings = f"{{validateFields: '{validates}', compatibility: '{config.compatibility_level}'}}"
-    return Objection(" ".join(reasons), [*messages, settings]) if messages else None
+    return CompatibilityFailure(" ".join(reasons), [*messages, settings]) if messages else None
 
 
 def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
@@ -110,55 +112,55 @@ def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Ver
     )
 
 
-def _check_offer(subject: str, offer: Offer) -> None:
+def _check_request(subject: str, request: RegisterSchemaRequest) -> None:
     check_subject(subject)
-    check_rules(offer.rule_set)
-    if offer.schema_tags_to_add or offer.schema_tags_to_remove or offer.propagate_schema_tags:
+    check_rules(request.rule_set)
+    if request.schema_tags_to_add or request.schema_tags_to_remove or request.propagate_schema_tags:
         raise ApiError(errors.NOT_PERMITTED, "This registry does not edit tags: write them into the schema itself")
 
 
-def _completed(offer: Offer, latest: Version | None) -> Offer:
+def _completed(request: RegisterSchemaRequest, latest: Version | None) -> RegisterSchemaRequest:
     """A request without a schema changes only the contract of the latest version."""
-    if latest is None or not offer.is_empty or (offer.metadata is None and offer.rule_set is None):
-        return offer
+    if latest is None or not request.is_empty or (request.metadata is None and request.rule_set is None):
+        return request
     references = list(latest.references or ())
-    return replace(offer, schema=latest.schema, schema_type=latest.schema_type, references=references)
+    return replace(request, schema=latest.schema, schema_type=latest.schema_type, references=references)
 
 
-def _id_of(offer: Offer) -> int | None:
-    return None if offer.id is None or offer.id < 0 else offer.id
+def _id_of(request: RegisterSchemaRequest) -> int | None:
+    return None if request.id is None or request.id < 0 else request.id
 
 
 def _imports(state: State, subject: str) -> bool:
     return state.mode_in(subject) in (IMPORT, FORWARD)
 
 
-def _check_mode(state: State, subject: str, offer: Offer) -> bool:
+def _check_mode(state: State, subject: str, request: RegisterSchemaRequest) -> bool:
     """Tells whether the schema is imported."""
     check_writable(state, subject)
     imports = _imports(state, subject)
-    if imports and _id_of(offer) is None:
+    if imports and _id_of(request) is None:
         raise ApiError(errors.NOT_PERMITTED, f"Subject {subject} is not in read-write mode: an import needs an id")
-    if not imports and _id_of(offer) is not None:
+    if not imports and _id_of(request) is not None:
         raise ApiError(
             errors.NOT_PERMITTED, f"Subject {subject} is not in import mode, so the request cannot have an id"
         )
     return imports
 
 
-def _numbered(state: State, new: Version, offer: Offer, imports: bool) -> Version:
+def _numbered(state: State, new: Version, request: RegisterSchemaRequest, imports: bool) -> Version:
     last = state.latest(new.subject, with_deleted=True)
     following = 1 if last is None else last.version + 1
-    number = offer.version if offer.version is not None and offer.version > 0 else following
+    number = request.version if request.version is not None and request.version > 0 else following
     if number > NUMBER_MAX:
         raise ApiError(errors.INVALID_VERSION, f"A version can be {NUMBER_MAX} at most")
     if imports:
         taken = state.version(new.subject, number)
-        if taken is not None and taken.id != offer.id:
+        if taken is not None and taken.id != request.id:
             raise ApiError(errors.NOT_PERMITTED, f"Version {number} of {new.subject} exists, with the id {taken.id}")
     elif number != following:
         raise errors.invalid_schema(f"Version is not one more than previous version: the next one is {following}.")
-    elif offer.version or property_of(new.metadata, VERSION_PROPERTY) is not None:
+    elif request.version or property_of(new.metadata, VERSION_PROPERTY) is not None:
         new = replace(new, metadata=layered(new.metadata, Metadata(properties={VERSION_PROPERTY: number})))
     return replace(new, version=number)
 
@@ -176,13 +178,13 @@ def _id_for(state: State, draft: Draft, new: Version, wanted: int | None) -> int
     return id
 
 
-def _opening(state: State, context: str) -> list[Change]:
+def _opening(state: State, context: str) -> list[TopicRecord]:
     if context == DEFAULT_CONTEXT or context in state.recorded_contexts:
         return []
     return [change(context_key(context), {"tenant": TENANT, "context": context})]
 
 
-def _superseded(state: State, new: Version) -> list[Change]:
+def _superseded(state: State, new: Version) -> list[TopicRecord]:
     """Returns tombstones for earlier, soft-deleted versions with the same id, unless a schema refers to them."""
     versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
     old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))

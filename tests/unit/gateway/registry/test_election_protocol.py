@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from client.errors import ClientError
-from gateway.registry.cluster.ballots import assigned, identity_at, leader_in
+from gateway.registry.cluster.election_protocol import assigned, identity_at, leader_in
 
 
 def member(url: str, is_eligible: bool = True) -> bytes:

@@ -12,7 +12,7 @@ from starlette.concurrency import run_in_threadpool
 
 from client.errors import LoginRefusedError
 from gateway.http.api import ApiError, Request
-from gateway.http.logins import VISITORS_MAX, Credentials, Logins, Password, Token, Visitor
+from gateway.http.logins import USERS_MAX, AuthenticatedUser, Credentials, Logins, Password, Token
 
 RECENT_S: Final = 1.0
 """For so long a header stands for its visitor, so that a run of requests needs no thread for the login."""
@@ -38,29 +38,29 @@ def credentials_of(header: str) -> Credentials:
     return Password(user, password)
 
 
-class Visitors:
+class HeaderAuthenticator:
     """It serves one event loop."""
 
     def __init__(self, logins: Logins, clock: Callable[[], float] = time.monotonic) -> None:
         self._logins = logins
         self._clock = clock
-        self._recent: dict[bytes, Visitor] = {}
+        self._recent: dict[bytes, AuthenticatedUser] = {}
         self._until_s = 0.0
 
-    async def of(self, request: Request) -> Visitor:
+    async def of(self, request: Request) -> AuthenticatedUser:
         """Raises ApiError (401) without a good login, and ClientError if the cluster cannot be asked."""
         header = request.header("authorization")
         key = sha256(header.encode()).digest()
-        if self._clock() >= self._until_s or len(self._recent) >= VISITORS_MAX:
+        if self._clock() >= self._until_s or len(self._recent) >= USERS_MAX:
             self._recent, self._until_s = {}, self._clock() + RECENT_S
-        visitor = self._recent.get(key)
-        if visitor is None:
+        user = self._recent.get(key)
+        if user is None:
             try:
-                visitor = await run_in_threadpool(self._logins.visitor, credentials_of(header))
+                user = await run_in_threadpool(self._logins.authenticate, credentials_of(header))
             except LoginRefusedError as error:
                 raise ApiError(40101, str(error), _CHALLENGE) from None
-            self._recent[key] = visitor
-        return visitor
+            self._recent[key] = user
+        return user
 
     def close(self) -> None:
         self._logins.close()

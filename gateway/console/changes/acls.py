@@ -10,16 +10,16 @@ from admin.ineffective_acls import check_acls
 from admin.name_matching import UnknownNameError
 from client.acls import create_acls, delete_acls, describe_acls
 from client.errors import ClientError
-from gateway.console.asked import Asked
-from gateway.console.changes.change import until
-from gateway.console.views.access import Right, rights_in
+from gateway.console.changes.change import wait_until
+from gateway.console.request_context import RequestContext
+from gateway.console.views.access import AclGroup, acls_in
 from protocol.acls import WILDCARD, Permission, ResourceType
 from protocol.operations import OPERATIONS
 
 LIST: Final = "/access/rights"
 
 
-def choices(asked: Asked) -> Mapping[str, Any]:
+def choices(context: RequestContext) -> Mapping[str, Any]:
     """Returns the kinds of resources, and each operation with the kinds that have it."""
 
     def has(kind: ResourceType, word: str) -> bool:
@@ -31,8 +31,8 @@ def choices(asked: Asked) -> Mapping[str, Any]:
     return {"kinds": list(KINDS), "operations": {word: kinds for word, kinds in operations.items() if kinds}}
 
 
-def create(asked: Asked) -> str:
-    fields = asked.fields
+def create(context: RequestContext) -> str:
+    fields = context.fields
     principal, name = fields["principal"].strip(), fields["name"].strip()
     operations = [word for word in (*ROLES, *OPERATION_WORDS) if fields[f"may-{word}"]]
     if not principal or not operations or not (name or fields["kind"] == "cluster"):
@@ -44,30 +44,30 @@ def create(asked: Asked) -> str:
         acls = entries(wanted, permission, fields["host"].strip() or WILDCARD)
     except AclSyntaxError as error:
         raise ClientError(str(error)) from None
-    check_acls(asked.client, acls)
+    check_acls(context.client, acls)
     ((pattern, new),) = acls.items()
-    create_acls(asked.client, pattern, new)
-    until(lambda: {*new} <= {*describe_acls(asked.client, pattern).get(pattern, ())})
+    create_acls(context.client, pattern, new)
+    wait_until(lambda: {*new} <= {*describe_acls(context.client, pattern).get(pattern, ())})
     return LIST
 
 
-def one_right(asked: Asked) -> Mapping[str, Any]:
-    return {"right": _named(asked)}
+def one_acl(context: RequestContext) -> Mapping[str, Any]:
+    return {"acl": _named(context)}
 
 
-def delete(asked: Asked) -> str:
+def delete(context: RequestContext) -> str:
     """Removes the operations that are ticked, and no others."""
-    right = _named(asked)
-    gone = [each for each in right.entries if asked.fields[f"may-{each.operation.value}"]]
+    acl = _named(context)
+    gone = [each for each in acl.entries if context.fields[f"may-{each.operation.value}"]]
     if not gone:
         raise ClientError("Tick the operations to remove")
-    delete_acls(asked.client, right.pattern, gone)
-    until(lambda: {*gone}.isdisjoint(describe_acls(asked.client, right.pattern).get(right.pattern, ())))
+    delete_acls(context.client, acl.pattern, gone)
+    wait_until(lambda: {*gone}.isdisjoint(describe_acls(context.client, acl.pattern).get(acl.pattern, ())))
     return LIST
 
 
-def _named(asked: Asked) -> Right:
-    for right in rights_in(asked.client):
-        if all(asked.fields[key] == text for key, text in right.fields.items()):
-            return right
+def _named(context: RequestContext) -> AclGroup:
+    for acl in acls_in(context.client):
+        if all(context.fields[key] == text for key, text in acl.fields.items()):
+            return acl
     raise UnknownNameError("There is no such right any more")
