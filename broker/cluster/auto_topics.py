@@ -28,14 +28,14 @@ from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from raft.log_throttle import LogThrottle
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 OFFSETS_TOPIC: Final = "__consumer_offsets"
 TRANSACTIONS_TOPIC: Final = "__transaction_state"
 
 BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
-TOLD_AGAIN_S: Final = 300.0
+WARNING_INTERVAL_S: Final = 300.0
 WAIT_MAX_S: Final = 1.0
 """How long an answer waits for a topic. Answers to what the client asked later over the same connection wait, too."""
 
@@ -53,7 +53,7 @@ class AutoTopics:
         self._config = config
         self._controller = controller
         self._clock = clock
-        self._log_throttle = LogThrottle(TOLD_AGAIN_S)
+        self._log_throttle = LogThrottle(WARNING_INTERVAL_S)
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
         """When the controller said that it has created a topic. This broker may know of it a moment later."""
@@ -61,7 +61,7 @@ class AutoTopics:
         """Until when a topic is not asked for again, and why it could not be created."""
         self._topics: TopicsImage | None = None
         """The topics that this broker serves by now."""
-        self._news = ChangeNotifier()
+        self._notifier = ChangeNotifier()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def create(self, names: Iterable[str], origin: Origin | None = None) -> None:
@@ -80,7 +80,7 @@ class AutoTopics:
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
         failed = {topic.name: self._failures[topic.name][1] for topic in topics if topic.name in self._failures}
-        new = [topic for topic in topics if topic.name not in failed and not self._is_coming(topic.name)]
+        new = [topic for topic in topics if topic.name not in failed and not self._is_being_created(topic.name)]
         self._begin(new, origin, pause_s)
         return failed
 
@@ -106,17 +106,19 @@ class AutoTopics:
         earlier: then all of them are waited for."""
         until_s = self._clock.monotonic() + WAIT_MAX_S
         while (left_s := until_s - self._clock.monotonic()) > 0:
-            if not any(not self.serves(name) and (is_known_elsewhere or self._is_coming(name)) for name in names):
+            if not any(
+                not self.serves(name) and (is_known_elsewhere or self._is_being_created(name)) for name in names
+            ):
                 return
-            await self._news.wait(left_s)
+            await self._notifier.wait(left_s)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         """Takes note of the topics that there are. As a publisher it is installed after those who make new topics
         usable."""
         self._topics = image.topics
-        self._news.tell()
+        self._notifier.notify()
 
-    def _is_coming(self, name: str) -> bool:
+    def _is_being_created(self, name: str) -> bool:
         made_s = self._made.get(name)
         return name in self._in_flight or (made_s is not None and self._clock.monotonic() - made_s < WAIT_MAX_S)
 
@@ -136,7 +138,7 @@ class AutoTopics:
             return
         finally:
             self._in_flight.difference_update(names)
-            self._news.tell()
+            self._notifier.notify()
         assert isinstance(response, CreateTopicsResponse)
         now_s = self._clock.monotonic()
         self._made = {name: at_s for name, at_s in self._made.items() if now_s - at_s < WAIT_MAX_S}
@@ -162,7 +164,7 @@ class AutoTopics:
     def _warn(self, text: str) -> None:
         """Logs a warning, but not each time: clients that wait for a topic ask for it every second."""
         if self._log_throttle.is_due(text, self._clock.monotonic()):
-            log.warning("%s", text)
+            logger.warning("%s", text)
 
 
 def topic_to_create(name: str, config: NodeConfig) -> CreateTopicsRequest.CreatableTopic:

@@ -24,7 +24,7 @@ from protocol.ids import Uuid
 from protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from raft.rpc import error_code
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 GATHER_S: Final = 0.5
 RETRY_S: Final = 5.0
@@ -39,7 +39,7 @@ class DirectoryAssignments:
         self._controller = controller
         self._pending: dict[tuple[Uuid, int], Uuid] = {}
         self._retry = RetryBackoff(
-            log, "telling the controller the directories of replicas", first_s=RETRY_S, longest_s=RETRY_S
+            logger, "telling the controller the directories of replicas", first_s=RETRY_S, longest_s=RETRY_S
         )
         self._task: asyncio.Task[None] | None = None
         self._is_supported = False

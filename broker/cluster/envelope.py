@@ -49,7 +49,7 @@ def wrap(request: Message, version: int, origin: Origin) -> EnvelopeRequest:
     return EnvelopeRequest(
         request_data=encode(header, request_header_version(key, version)) + encode(request, version),
         request_principal=PRINCIPAL_VERSION.to_bytes(2, "big") + encode(principal, PRINCIPAL_VERSION),
-        client_host_address=_packed(origin.client_host),
+        client_host_address=_pack_address(origin.client_host),
     )
 
 
@@ -70,7 +70,7 @@ def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, Non
         header.correlation_id,
         header.client_id,
         f"{principal.type}:{principal.name}",
-        _unpacked(envelope.client_host_address),
+        _unpack_address(envelope.client_host_address),
         listener_name,
         key,
         principal.token_authenticated,
@@ -121,14 +121,14 @@ def _principal(data: bytes | None) -> DefaultPrincipalData:
     return decode(DefaultPrincipalData, PRINCIPAL_VERSION, data, 2)
 
 
-def _packed(host: str) -> bytes:
+def _pack_address(host: str) -> bytes:
     try:
         return ipaddress.ip_address(host.partition("%")[0]).packed
     except ValueError:
         return ipaddress.IPv4Address(0).packed  # a socket without an address, as tests have
 
 
-def _unpacked(address: bytes) -> str:
+def _unpack_address(address: bytes) -> str:
     try:
         return str(ipaddress.ip_address(address))
     except ValueError:

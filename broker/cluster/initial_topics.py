@@ -15,9 +15,9 @@ from config.first_topics import FirstTopic
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
-AGAIN_S: Final = 1.0
+RETRY_S: Final = 1.0
 TIMEOUT_MS: Final = 30_000
 
 
@@ -31,19 +31,19 @@ class InitialTopics:
         """Returns after the first attempt; what has to wait for other brokers is created later."""
         await self._attempt()
         if self._left:
-            log.warning(
+            logger.warning(
                 "not created yet, because there are too few brokers: topics %s",
                 ", ".join(topic.name for topic in self._left),
             )
-            self._task = asyncio.create_task(self._go_on())
+            self._task = asyncio.create_task(self._retry_remaining())
 
     def close(self) -> None:
         if self._task is not None:
             self._task.cancel()
 
-    async def _go_on(self) -> None:
+    async def _retry_remaining(self) -> None:
         while self._left:
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(RETRY_S)
             await self._attempt()
 
     async def _attempt(self) -> None:
@@ -53,7 +53,7 @@ class InitialTopics:
         try:
             response = await self._controller.send(request)
         except ApiError as error:
-            log.warning("the controller has created no topics: %s", error)
+            logger.warning("the controller has created no topics: %s", error)
             return
         assert isinstance(response, CreateTopicsResponse)
         wait: set[str] = set()
@@ -64,7 +64,7 @@ class InitialTopics:
                 case ErrorCode.INVALID_REPLICATION_FACTOR:
                     wait.add(topic.name)
                 case code:
-                    log.warning(
+                    logger.warning(
                         "topic %s is not created: %s (%s)", topic.name, topic.error_message, ErrorCode(code).name
                     )
         self._left = [topic for topic in self._left if topic.name in wait]

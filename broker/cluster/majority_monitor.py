@@ -15,7 +15,7 @@ from typing import Final
 
 from raft.voters import Node, VoterSet
 
-LOOK_S: Final = 0.2
+CHECK_INTERVAL_S: Final = 0.2
 """How long to wait before the first look, and between looks. Most nodes are let go sooner."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
@@ -34,10 +34,10 @@ class MajorityMonitor:
 
     async def until_gone(self) -> None:
         while not self.is_gone:
-            await asyncio.sleep(LOOK_S)
-            self.is_gone = await self._look()
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            self.is_gone = await self._check()
 
-    async def _look(self) -> bool:
+    async def _check(self) -> bool:
         voters = self._voters()
         others = [voters.node(each, self._listener_name) for each in voters.ids if each != self._node_id]
         answers = await asyncio.gather(*(self._refuses(node) for node in others if node is not None))

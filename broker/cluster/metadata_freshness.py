@@ -33,30 +33,30 @@ class MetadataFreshnessCheck:
         self._new_block = new_block
         self._clock = clock
         self._asking: asyncio.Task[bool] | None = None
-        self._again_s = clock.monotonic()
+        self._next_request_s = clock.monotonic()
         self._next_producer_id = -1
         """The first id behind all blocks that this node has heard of."""
-        self._news = ChangeNotifier()
+        self._notifier = ChangeNotifier()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         self._next_producer_id = image.producer_ids.next_producer_id
-        self._news.tell()
+        self._notifier.notify()
 
     async def is_known(self) -> bool:
         """Returns False if it could not be found out in time."""
         if self._asking is None or self._asking.done():
-            self._asking = asyncio.get_running_loop().create_task(self._ask())
+            self._asking = asyncio.get_running_loop().create_task(self._request_block())
         return await asyncio.shield(self._asking)
 
-    async def _ask(self) -> bool:
-        await asyncio.sleep(self._again_s - self._clock.monotonic())
+    async def _request_block(self) -> bool:
+        await asyncio.sleep(self._next_request_s - self._clock.monotonic())
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 block = await self._new_block()
                 while self._next_producer_id < block.stop:
-                    await self._news.wait(TIMEOUT_S)
+                    await self._notifier.wait(TIMEOUT_S)
         except (TimeoutError, ApiError):
             return False
         finally:
-            self._again_s = self._clock.monotonic() + PAUSE_S
+            self._next_request_s = self._clock.monotonic() + PAUSE_S
         return True

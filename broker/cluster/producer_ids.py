@@ -19,7 +19,7 @@ from broker.environment.retry import RetryBackoff
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 PREFETCH_FRACTION: Final = 0.9
 RETRY_BACKOFF_S: Final = 0.05
@@ -44,7 +44,7 @@ class ProducerIds:
         """The highest id that this process was ever allotted. A later block must lie above it."""
         self._request: asyncio.Task[None] | None = None
         self._retry = RetryBackoff(
-            log, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
+            logger, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
         )
         self._retry_at_s = 0.0
 
@@ -94,8 +94,8 @@ class ProducerIds:
 
     def _request_block(self) -> None:
         if self._request is None and self._clock.monotonic() >= self._retry_at_s:
-            self._request = asyncio.get_running_loop().create_task(self._ask())
-            self._request.add_done_callback(self._asked)
+            self._request = asyncio.get_running_loop().create_task(self._fetch_block())
+            self._request.add_done_callback(self._on_block_response)
 
     async def new_block(self) -> range:
         """Returns a block of ids that nobody else gets, and that `take` does not give out. Raises ApiError."""
@@ -106,14 +106,14 @@ class ProducerIds:
             raise ApiError(ErrorCode(response.error_code))
         return range(response.producer_id_start, response.producer_id_start + response.producer_id_len)
 
-    async def _ask(self) -> None:
+    async def _fetch_block(self) -> None:
         block = await self.new_block()
         if block.start <= self._last_known or not block or block.stop > 2**63 - 1:
             raise ValueError(f"the block [{block.start}, {block.stop}) follows {self._last_known}")
         self._last_known = block[-1]
         self._following = block
 
-    def _asked(self, request: asyncio.Task[None]) -> None:
+    def _on_block_response(self, request: asyncio.Task[None]) -> None:
         self._request = None
         error = None if request.cancelled() else request.exception()
         if error is not None:

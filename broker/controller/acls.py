@@ -43,7 +43,7 @@ def create_acls(
         result = CreateAclsResponse.AclCreationResult()
         response.results.append(result)
         try:
-            wanted[_checked(creation, view.image.features.metadata_version)] = None
+            wanted[_validate_creation(creation, view.image.features.metadata_version)] = None
         except ApiError as error:
             result.error_code, result.error_message = error.code, error.message
         yield
@@ -92,7 +92,7 @@ def _new_id(known: Mapping[Uuid, Acl], random: Random) -> Uuid:
     return acl_id
 
 
-def _checked(creation: CreateAclsRequest.AclCreation, metadata_version: MetadataVersion) -> Acl:
+def _validate_creation(creation: CreateAclsRequest.AclCreation, metadata_version: MetadataVersion) -> Acl:
     acl = Acl(
         creation.resource_type,
         creation.resource_name,

@@ -28,7 +28,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 TRIES_S: Final = (0.0, 0.02, 0.1, 0.3, 1.0, 3.0)
 """The pauses before each try to find out whether a broker has died."""
@@ -54,7 +54,7 @@ class MonitoredSessions(Protocol):
         unfenced in this incarnation."""
         ...
 
-    def last_heard_s(self, incarnation: BrokerIncarnation) -> float | None: ...
+    def last_heartbeat_s(self, incarnation: BrokerIncarnation) -> float | None: ...
 
     def on_connection_lost(self, incarnation: BrokerIncarnation) -> None: ...
 
@@ -124,7 +124,7 @@ class BrokerMonitor:
             if await self._accepts(where.host, where.port, CONNECT_TIMEOUT_S):
                 self._reached.add(incarnation)
                 return
-        log.info(
+        logger.info(
             "Broker %d cannot be reached from here at %s:%d, which it advertises. It stays in the cluster while "
             "it sends heartbeats; if its process dies, the controller notices it at the end of the session.",
             incarnation.id,
@@ -153,14 +153,14 @@ class BrokerMonitor:
             check.add_done_callback(lambda _: self._checks.pop(incarnation, None))
 
     async def _try(self, incarnation: BrokerIncarnation) -> None:
-        heard_s = self._sessions.last_heard_s(incarnation)
+        heard_s = self._sessions.last_heartbeat_s(incarnation)
         for pause_s in TRIES_S:
             await asyncio.sleep(pause_s)
             where = self._sessions.endpoint_of(incarnation, self._listener_name)
-            if where is None or self._sessions.last_heard_s(incarnation) != heard_s:
+            if where is None or self._sessions.last_heartbeat_s(incarnation) != heard_s:
                 return
             if await self._accepts(where.host, where.port, CONNECT_TIMEOUT_S) is False:
-                if self._sessions.last_heard_s(incarnation) != heard_s:
+                if self._sessions.last_heartbeat_s(incarnation) != heard_s:
                     return
                 if incarnation in self._reached:
                     self._sessions.fence_dead(incarnation)

@@ -136,7 +136,7 @@ class BrokerSessions:
         """Begins every session anew: nobody could be heard until now."""
         self._heartbeats.excuse(now_s)
 
-    def fence_silent(self, now_s: float) -> None:
+    def fence_expired(self, now_s: float) -> None:
         """Fences the brokers whose sessions have ended."""
         while (silent := self._heartbeats.expired(now_s)) is not None:
             self.fence(silent, "it sent no heartbeat for a whole session")
@@ -190,8 +190,8 @@ class BrokerSessions:
             return None
         return broker.endpoint(listener_name)
 
-    def last_heard_s(self, incarnation: BrokerIncarnation) -> float | None:
-        return self._heartbeats.last_heard_s(incarnation)
+    def last_heartbeat_s(self, incarnation: BrokerIncarnation) -> float | None:
+        return self._heartbeats.last_heartbeat_s(incarnation)
 
     def on_connection_lost(self, incarnation: BrokerIncarnation) -> None:
         self._heartbeats.lose(incarnation)

@@ -20,7 +20,7 @@ from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 EFFECTIVE_CONFIGS_MAX = 100
 """Many topics have the same settings, so few answers have to be kept."""
@@ -125,7 +125,7 @@ class NodeConfigRules:
             try:
                 self._layers = self._layers.with_dynamic(_of_topics(cluster), _of_topics(broker))
             except ConfigError as error:
-                log.error("dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
+                logger.error("dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
         return self._layers
 
     def _validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:

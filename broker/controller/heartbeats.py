@@ -56,7 +56,7 @@ class BrokerHeartbeats:
         entry.contact_time_s = now_s
         entry.is_lost = False
 
-    def last_heard_s(self, incarnation: BrokerIncarnation) -> float | None:
+    def last_heartbeat_s(self, incarnation: BrokerIncarnation) -> float | None:
         entry = self._brokers.get(incarnation)
         return None if entry is None else entry.contact_time_s
 

@@ -47,7 +47,7 @@ class _ChangeCategory:
         self._lines = 0
         self._rest: Counter[tuple[object, ...]] = Counter()
 
-    def tell(self, line: str, *values: object) -> None:
+    def log_change(self, line: str, *values: object) -> None:
         """`line` is a format for the topic and the number of the partition, which come first, and for `values`. Changes
         without a line are counted by their values, so that no text is made for them."""
         if self._lines < LINES_MAX:
@@ -128,9 +128,11 @@ class PartitionChangeLogger:
         is_last = (record.leader,) == before.last_known_elr
         # A replica that is the only one lacks nothing that another has.
         if record.leader == NO_LEADER or _was_in_sync(before, record) or (is_last and len(before.replicas) == 1):
-            self._leaders.tell("The leader of %s-%d has changed from %s to %s: %s.", topic, number, was, new, reason)
+            self._leaders.log_change(
+                "The leader of %s-%d has changed from %s to %s: %s.", topic, number, was, new, reason
+            )
         elif is_last:
-            self._again.tell(
+            self._again.log_change(
                 "%s-%d is led again by %s, its last leader, as no replica in sync has stopped cleanly: %s. Records "
                 "that its disk has not kept are lost.",
                 topic,
@@ -139,7 +141,7 @@ class PartitionChangeLogger:
                 reason,
             )
         else:
-            self._unclean.tell(
+            self._unclean.log_change(
                 "%s-%d is led by %s, which was not in sync, after %s: %s. Records that it lacks are lost.",
                 topic,
                 number,
@@ -160,11 +162,11 @@ class PartitionChangeLogger:
         new = without(_changed(before.replicas, record.replicas), removing)
         if removing or adding:
             if new != without(before.replicas, before.removing_replicas):
-                self._begun.tell("%s-%d is being moved from %s to %s.", topic, number, _listed(old), _listed(new))
+                self._begun.log_change("%s-%d is being moved from %s to %s.", topic, number, _listed(old), _listed(new))
         elif before.is_reassigning and set(new) == set(old):
-            self._cancelled.tell("The move of %s-%d is cancelled: it stays on %s.", topic, number, _listed(new))
+            self._cancelled.log_change("The move of %s-%d is cancelled: it stays on %s.", topic, number, _listed(new))
         elif new != old:
-            self._done.tell("%s-%d has been moved from %s to %s.", topic, number, _listed(old), _listed(new))
+            self._done.log_change("%s-%d has been moved from %s to %s.", topic, number, _listed(old), _listed(new))
 
 
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:

@@ -111,9 +111,9 @@ class PeriodicTasks:
             )
             self._sessions.excuse(now_s)
         self._is_at_work = True
-        self._controller.do(self._do_what_is_due())
+        self._controller.do(self._run_periodic_work())
 
-    def _do_what_is_due(self) -> Steps[None]:
+    def _run_periodic_work(self) -> Steps[None]:
         try:
             yield from self._run_due_tasks(self._clock.monotonic())
         except ApiError as error:
@@ -125,7 +125,7 @@ class PeriodicTasks:
         self.schedule()
 
     def _run_due_tasks(self, now_s: float) -> Steps[None]:
-        self._sessions.fence_silent(now_s)
+        self._sessions.fence_expired(now_s)
         if now_s >= self._next_balance_s:
             outcome = yield from leadership.balance_leaders(self._controller.view)
             interval_s = self._timing.leader_imbalance_check_interval_s or math.inf

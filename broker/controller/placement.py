@@ -101,7 +101,7 @@ class _Brokers:
     between rounds."""
 
     def __init__(self, brokers: list[_Broker], random: Random) -> None:
-        self._ring = _hosts_in_turn(sorted(brokers, key=lambda broker: broker.id))
+        self._ring = _interleave_hosts(sorted(brokers, key=lambda broker: broker.id))
         self._given: set[int] = set()
         self._round = 0
         self._offset = random.randrange(0, len(brokers)) if brokers else 0
@@ -128,10 +128,10 @@ class _Brokers:
 
     def shuffle(self, random: Random) -> None:
         _shuffle(self._ring, random)
-        self._ring = _hosts_in_turn(self._ring)
+        self._ring = _interleave_hosts(self._ring)
 
 
-def _hosts_in_turn(brokers: Sequence[_Broker]) -> list[_Broker]:
+def _interleave_hosts(brokers: Sequence[_Broker]) -> list[_Broker]:
     """Returns one broker of each host, then the next one of each, and so on. Otherwise the order stays."""
     of_host: dict[Host, list[_Broker]] = {}
     for broker in brokers:

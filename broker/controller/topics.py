@@ -104,7 +104,7 @@ def _create_topic(
     topic: CreateTopicsRequest.CreatableTopic,
     topic_id: Uuid,
     placer: ReplicaPlacer,
-    told_configs: _ResponseConfigs | None,
+    response_configs: _ResponseConfigs | None,
     charge: Charge,
 ) -> Steps[tuple[CreateTopicsResponse.CreatableTopicResult, list[VersionedRecord]]]:
     config_records = _creation_config(view, topic)
@@ -114,9 +114,9 @@ def _create_topic(
     records: list[VersionedRecord] = [(TopicRecord(name=topic.name, topic_id=topic_id), 0), *config_records]
     records += yield from _partition_records(view, topic_id, 0, partitions)
     result = CreateTopicsResponse.CreatableTopicResult(name=topic.name, topic_id=topic_id, error_message=None)
-    if told_configs is not None:
+    if response_configs is not None:
         result.num_partitions, result.replication_factor = len(partitions), len(partitions[0].replicas)
-        result.configs = told_configs.of(topic)
+        result.configs = response_configs.of(topic)
     return result, records
 
 

@@ -9,7 +9,7 @@ class ChangeNotifier:
     def __init__(self) -> None:
         self._waiters: dict[asyncio.Future[None], None] = {}
 
-    def tell(self) -> None:
+    def notify(self) -> None:
         """Wakes all that wait."""
         waiters, self._waiters = self._waiters, {}
         for waiter in waiters:
@@ -17,7 +17,7 @@ class ChangeNotifier:
                 waiter.set_result(None)
 
     async def wait(self, timeout_s: float) -> None:
-        """Waits until `tell` is called, or the time is up."""
+        """Waits until `notify` is called, or the time is up."""
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters[waiter] = None
         try:

@@ -34,14 +34,14 @@ _REQUESTS: Final = msgspec.msgpack.Decoder(CompactionJob | float)
 
 
 def main() -> int:
-    _step_back()
+    _lower_priority()
     while True:
         request = _receive()
         if isinstance(request, CompactionJob):
-            _do(request)
+            _run_job(request)
 
 
-def _step_back() -> None:
+def _lower_priority() -> None:
     # The node says when this ends, also where a signal goes to all processes of a service.
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
@@ -53,10 +53,10 @@ def _step_back() -> None:
         score.write(str(MEMORY_SCORE))
 
 
-def _do(job: CompactionJob) -> None:
+def _run_job(job: CompactionJob) -> None:
     files, throttle = DiskFiles(), Throttle(job.max_bytes_per_second, time.monotonic, time.sleep)
     try:
-        with _alone_in(job.directory):
+        with _lock_directory(job.directory):
             remove_cleaned(files, job.directory)
             for report in compact(files, job, throttle):
                 while select.select([CHANNEL], [], [], 0)[0]:
@@ -66,11 +66,11 @@ def _do(job: CompactionJob) -> None:
                 if report is not None:
                     _send(report)
     except Exception as error:
-        _send(_described(error))
+        _send(_describe(error))
 
 
 @contextmanager
-def _alone_in(directory: str) -> Iterator[None]:
+def _lock_directory(directory: str) -> Iterator[None]:
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         with suppress(OSError):  # Some network file systems cannot lock directories.
@@ -80,7 +80,7 @@ def _alone_in(directory: str) -> Iterator[None]:
         os.close(descriptor)
 
 
-def _described(error: Exception) -> str:
+def _describe(error: Exception) -> str:
     if isinstance(error, StorageError):
         return error.message
     if isinstance(error, OSError):

@@ -87,7 +87,7 @@ class CompactorProcess:
             self._writer.write(framed(job))
             await self._writer.drain()
         except ConnectionError:
-            raise await self._death() from None
+            raise await self._exit_error() from None
 
     async def _start(self) -> None:
         ours, theirs = socket.socketpair()
@@ -104,12 +104,12 @@ class CompactorProcess:
             length = int.from_bytes(await self._reader.readexactly(LENGTH_BYTES), "big")
             found: Report | str = _REPORTS.decode(await self._reader.readexactly(length))
         except (EOFError, ConnectionError):
-            raise await self._death() from None
+            raise await self._exit_error() from None
         if isinstance(found, str):
             raise CompactionError(found)
         return found
 
-    async def _death(self) -> CompactionError:
+    async def _exit_error(self) -> CompactionError:
         assert self._process is not None
         code = await self._executor.run(self._process.wait)
         if code >= 0:

@@ -18,7 +18,7 @@ import logging
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, TypeAlias, TypeVar
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -109,7 +109,7 @@ class Deferred(Generic[T]):
             try:
                 callback(self)
             except Exception:
-                log.exception("a callback has failed")
+                logger.exception("a callback has failed")
 
     def as_future(self) -> asyncio.Future[Any]:
         """Returns a future of asyncio, for callers that await the result. Cancelling the future cancels this too."""

@@ -126,7 +126,7 @@ class _ThreadFiles(threading.local):
 _thread_files = _ThreadFiles()
 
 
-def thread_starved_s() -> float:
+def thread_run_queue_wait_s() -> float:
     """Returns for how many seconds this thread has been ready to run and had no processor.
 
     It is 0 where the system does not say. A write that took long without this had a slow disk, not a busy host."""

@@ -41,9 +41,9 @@ class LoopMonitor:
 
     def _arm(self) -> None:
         self._due_s = self._clock.monotonic() + INTERVAL_S
-        self._timer = asyncio.get_running_loop().call_later(INTERVAL_S, self._ring)
+        self._timer = asyncio.get_running_loop().call_later(INTERVAL_S, self._on_timer)
 
-    def _ring(self) -> None:
+    def _on_timer(self) -> None:
         now_s, cpu_s = self._clock.monotonic(), self._thread_cpu_s()
         self.lag.add(max(0.0, now_s - self._due_s))
         passed_s = now_s - self._last_s

@@ -31,7 +31,7 @@ class NonBlockingOutput(io.TextIOBase):
     """A text stream whose `write` never waits. A line is written once it has ended."""
 
     def __init__(self, fd: int) -> None:
-        self.tell_gap: Callable[[int], str] = _tell_gap
+        self.tell_gap: Callable[[int], str] = _format_gap
         """Makes the line that stands for so many that were left out."""
         self._fd = fd
         self._changed = threading.Condition()
@@ -146,7 +146,7 @@ class NonBlockingOutput(io.TextIOBase):
                 self._changed.notify_all()
 
 
-def _tell_gap(count: int) -> str:
+def _format_gap(count: int) -> str:
     return f"({count} lines are missing here: they could not be written in time)\n"
 
 

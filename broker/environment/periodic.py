@@ -11,7 +11,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 INTERVAL_MAX_S: Final = 86_400.0
 """The longest interval. Timers of the event loop have no use for 292 million years."""
@@ -46,6 +46,6 @@ async def _repeat(name: str, first_s: float, interval_s: float, job: Job) -> Non
             if waiting is not None:
                 await waiting
         except Exception:
-            log.exception("the periodic job %s failed", name)
+            logger.exception("the periodic job %s failed", name)
         if interval_s <= 0:
             return

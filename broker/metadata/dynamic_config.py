@@ -22,7 +22,7 @@ from config.dynamic import ConfigLayers
 from config.mistakes import similar_key
 from config.node_config import NodeConfig
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
 
@@ -38,7 +38,7 @@ class DynamicConfig:
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
-        self._told_min_isr: int | None = None
+        self._warned_min_isr: int | None = None
 
     @property
     def config(self) -> NodeConfig:
@@ -68,11 +68,11 @@ class DynamicConfig:
             self.layers = self.layers.with_dynamic(stored, own)
         except ConfigError as error:
             # This was checked when it was set, but another release may have allowed what this one does not.
-            log.error("the dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
+            logger.error("the dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
             return
         unused = {*(stored.keys() - self.layers.cluster_default.keys()), *(own.keys() - self.layers.broker.keys())}
         if unused:
-            log.error(
+            logger.error(
                 "a part of the dynamic configuration in the metadata cannot be used: %s", ", ".join(sorted(unused))
             )
         self._warn_of_unknown({name for name in (*stored, *own) if find_broker_key(name) is None})
@@ -84,7 +84,7 @@ class DynamicConfig:
     def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
         """Warns of settings from a time with wider bounds. DescribeConfigs shows them as they are stored."""
         for name, value in self.layers.capped_in_group(overrides).items():
-            log.warning(
+            logger.warning(
                 "group %s: %s=%s is beyond this node's bounds, so %d counts", group_id, name, overrides[name], value
             )
 
@@ -92,8 +92,8 @@ class DynamicConfig:
         """Warns if this node's file differs from the metadata, which alone counts with eligible leader replicas."""
         static, said = self.layers.static, self.config.min_insync_replicas
         wanted = static.min_insync_replicas
-        if MIN_INSYNC_REPLICAS in static.original and wanted != said != self._told_min_isr:
-            log.warning(
+        if MIN_INSYNC_REPLICAS in static.original and wanted != said != self._warned_min_isr:
+            logger.warning(
                 "min.insync.replicas=%d%s has no effect: the cluster has kept %d since its eligible leader replicas "
                 "are on. `barnabas config set cluster min.insync.replicas=%d` changes it",
                 wanted,
@@ -101,7 +101,7 @@ class DynamicConfig:
                 said,
                 wanted,
             )
-        self._told_min_isr = said
+        self._warned_min_isr = said
 
     def _warn_of_unknown(self, names: set[str]) -> None:
         """Warns of unknown keys. They were accepted when they were set, because a plug-in might read them, as in a
@@ -109,5 +109,5 @@ class DynamicConfig:
         for name in sorted(names - self._unknown):
             similar = similar_key(name)
             meant = f"; did you mean {similar}?" if similar else ""
-            log.warning("unknown key %s in the dynamic configuration%s", name, meant)
+            logger.warning("unknown key %s in the dynamic configuration%s", name, meant)
         self._unknown = names

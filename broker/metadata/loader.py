@@ -193,14 +193,14 @@ class MetadataLoader:
         steps = self._steps()
         try:
             for step in steps:
-                self._task = asyncio.get_running_loop().create_task(self._go_on(step, steps))
+                self._task = asyncio.get_running_loop().create_task(self._continue_in_slices(step, steps))
                 return
         except Exception as error:
             self._fail(error)
         else:
             self._rest()
 
-    async def _go_on(self, step: Step, steps: Iterator[Step]) -> None:
+    async def _continue_in_slices(self, step: Step, steps: Iterator[Step]) -> None:
         """Does the rest of the work in slices, and lets other tasks run in between."""
         try:
             for each in chain((step,), steps):

@@ -62,12 +62,12 @@ class SnapshotGenerator:
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if manifest.is_snapshot:
-            self._begin_anew()
+            self._reset_counters()
         self._size_bytes += manifest.size_bytes
         if self._task is None and image.provenance.is_batch_aligned:
             reason = self._reason()
             if reason is not None:
-                self._begin_anew()
+                self._reset_counters()
                 logger.info("Writing a snapshot of the metadata up to offset %d: %s.", image.offset, reason)
                 self._task = asyncio.get_running_loop().create_task(self._write(image))
 
@@ -80,7 +80,7 @@ class SnapshotGenerator:
             self._task.cancel()
             await asyncio.wait([self._task])
 
-    def _begin_anew(self) -> None:
+    def _reset_counters(self) -> None:
         self._size_bytes = 0
         self._last_s = self._clock.monotonic()
 

@@ -45,15 +45,15 @@ class LocalReplicaChanges:
 class TopicDelta:
     """The changes of one topic. `image` is the topic before them, which has no partitions if the topic is created.
 
-    If it `is_told_anew`, a snapshot has named a topic of the base image. Partitions that the snapshot does not name are
-    gone then.
+    If it `is_replaced_by_snapshot`, a snapshot has named a topic of the base image. Partitions that the snapshot does
+    not name are gone then.
     """
 
-    __slots__ = ("image", "is_told_anew", "partition_changes")
+    __slots__ = ("image", "is_replaced_by_snapshot", "partition_changes")
 
-    def __init__(self, image: TopicImage, *, is_told_anew: bool = False) -> None:
+    def __init__(self, image: TopicImage, *, is_replaced_by_snapshot: bool = False) -> None:
         self.image = image
-        self.is_told_anew = is_told_anew
+        self.is_replaced_by_snapshot = is_replaced_by_snapshot
         self.partition_changes: dict[int, PartitionRegistration] = {}
 
     @property
@@ -93,12 +93,12 @@ class TopicDelta:
                 self.partition_changes[partition_id] = partition.merge(change)
 
     def apply(self) -> TopicImage:
-        kept = {} if self.is_told_anew else self.image.partitions
+        kept = {} if self.is_replaced_by_snapshot else self.image.partitions
         return TopicImage(self.image.name, self.image.id, {**kept, **self.partition_changes})
 
     def collect_local_changes(self, broker_id: int, changes: LocalReplicaChanges) -> Iterator[None]:
         """Adds what this means for the replicas of a broker, with a pause at each partition."""
-        if self.is_told_anew:
+        if self.is_replaced_by_snapshot:
             for partition_id, partition in self.image.partitions.items():
                 if partition_id not in self.partition_changes and broker_id in partition.replicas:
                     changes.deletes[TopicPartition(self.name, partition_id)] = self.id
@@ -136,7 +136,7 @@ class TopicsDelta:
         if record.topic_id in self.image.by_id and record.topic_id not in self.deleted_topic_ids:
             # Only a snapshot has a record of a topic that exists. It is compared with the topic before, so that
             # replicas that did not change are left alone.
-            self.changed[record.topic_id] = TopicDelta(self.image.by_id[record.topic_id], is_told_anew=True)
+            self.changed[record.topic_id] = TopicDelta(self.image.by_id[record.topic_id], is_replaced_by_snapshot=True)
             return
         self.changed[record.topic_id] = TopicDelta(TopicImage(record.name, record.topic_id))
         self._created[record.name] = record.topic_id

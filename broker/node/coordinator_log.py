@@ -95,11 +95,11 @@ class CoordinatorLog:
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
         return self._led(topic_partition, leader_epoch).log.producer_state.undecided()
 
-    def is_surely_led(self, topic_partition: TopicPartition) -> bool:
+    def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
         replica = self._replicas.find(*topic_partition)
-        return replica is not None and replica.is_surely_leader()
+        return replica is not None and replica.is_certainly_leader()
 
-    async def is_led_as_controller_says(self, topic_partition: TopicPartition) -> bool:
+    async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
         replica = self._replicas.find(*topic_partition)
         if replica is None or self._is_metadata_current is None:
             return False

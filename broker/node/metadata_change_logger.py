@@ -20,7 +20,7 @@ from config.checks import is_off_default
 from config.definition import ConfigKey, Effect
 from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 LINES_MAX: Final = 10
 """So many changes of one kind may come together and still get a line each."""
@@ -42,37 +42,39 @@ class MetadataChangeLogger:
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if self._is_first:
             self._is_first = False
-            _tell_of_idle_settings(image.configs)
+            _log_ignored_settings(image.configs)
             return
         if delta.topics_delta is not None:
-            _tell_of_topics(delta.topics_delta)
+            _log_topic_changes(delta.topics_delta)
         if delta.configs_delta is not None:
-            _tell_of_configs(delta.configs_delta, image)
+            _log_config_changes(delta.configs_delta, image)
 
 
-def _tell_of_topics(delta: TopicsDelta) -> None:
+def _log_topic_changes(delta: TopicsDelta) -> None:
     """Logs the topics that were created, extended or deleted."""
     created = [changed for changed in delta.changed.values() if changed.id not in delta.image.by_id]
     deleted = [delta.image.by_id[topic_id].name for topic_id in delta.deleted_topic_ids]
     if len(created) <= LINES_MAX:
         for changed in created:
-            log.info("topic %s is created, with %d partition(s)", changed.name, len(changed.partition_changes))
+            logger.info("topic %s is created, with %d partition(s)", changed.name, len(changed.partition_changes))
     else:
         count = sum(len(changed.partition_changes) for changed in created)
         names = some_of([changed.name for changed in created])
-        log.info("%d topics are created, with %d partitions: %s", len(created), count, names)
+        logger.info("%d topics are created, with %d partitions: %s", len(created), count, names)
     for changed in delta.changed.values() if len(delta.changed) <= LINES_MAX else ():
         known = delta.image.by_id.get(changed.id)
         if known is not None and changed.new_partitions:
-            log.info("topic %s now has %d partitions", known.name, len(known.partitions) + len(changed.new_partitions))
+            logger.info(
+                "topic %s now has %d partitions", known.name, len(known.partitions) + len(changed.new_partitions)
+            )
     if len(deleted) <= LINES_MAX:
         for name in deleted:
-            log.info("topic %s is deleted", name)
+            logger.info("topic %s is deleted", name)
     else:
-        log.info("%d topics are deleted: %s", len(deleted), some_of(deleted))
+        logger.info("%d topics are deleted: %s", len(deleted), some_of(deleted))
 
 
-def _tell_of_idle_settings(configs: ConfigsImage) -> None:
+def _log_ignored_settings(configs: ConfigsImage) -> None:
     """Logs the settings of topics and groups that this node keeps for Apache Kafka, and does not follow."""
     holders: dict[str, list[str]] = {}
     for resource, config in configs.resources.items():
@@ -82,10 +84,10 @@ def _tell_of_idle_settings(configs: ConfigsImage) -> None:
             if key is not None and key.effect is not Effect.EFFECT and is_off_default(key, value):
                 holders.setdefault(name, []).append(_title(resource))
     for name, titles in sorted(holders.items()):
-        log.warning("%s is set, but without effect, for %s", name, some_of(titles))
+        logger.warning("%s is set, but without effect, for %s", name, some_of(titles))
 
 
-def _tell_of_configs(delta: ConfigsDelta, image: MetadataImage) -> None:
+def _log_config_changes(delta: ConfigsDelta, image: MetadataImage) -> None:
     titles: list[str] = []
     lines: list[str] = []
     for resource, changed in delta.changes.items():
@@ -96,12 +98,12 @@ def _tell_of_configs(delta: ConfigsDelta, image: MetadataImage) -> None:
         title = _title(resource)
         titles.append(title)
         if len(titles) <= LINES_MAX:
-            lines.append(f"configuration of {title} changed: {_described(resource, changed.changes)}")
+            lines.append(f"configuration of {title} changed: {_describe_changes(resource, changed.changes)}")
     if len(titles) <= LINES_MAX:
         for line in lines:
-            log.info("%s", line)
+            logger.info("%s", line)
     else:
-        log.info("configurations of %d resources changed: %s", len(titles), some_of(titles))
+        logger.info("configurations of %d resources changed: %s", len(titles), some_of(titles))
 
 
 def _title(resource: ConfigResource) -> str:
@@ -110,7 +112,7 @@ def _title(resource: ConfigResource) -> str:
     return f"{_KINDS.get(resource.type, 'resource')} {resource.name}"
 
 
-def _described(resource: ConfigResource, changes: dict[str, str | None]) -> str:
+def _describe_changes(resource: ConfigResource, changes: dict[str, str | None]) -> str:
     return ", ".join(_entry(_key_of(resource, name), name, value) for name, value in sorted(changes.items()))
 
 

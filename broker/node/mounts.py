@@ -21,15 +21,15 @@ def missing_mount(files: Files, directory: str) -> str | None:
     """Returns the place of a disk that /etc/fstab has mounted there, and that is not mounted; None as a rule.
 
     The directory lies within that place."""
-    mounted = _places(files, MOUNTS)
+    mounted = _mount_points(files, MOUNTS)
     if not mounted:
         return None  # Nobody can tell.
     path = os.path.abspath(directory)
-    expected = [place for place in _places(files, FSTAB) if f"{path}/".startswith(f"{place.rstrip('/')}/")]
+    expected = [place for place in _mount_points(files, FSTAB) if f"{path}/".startswith(f"{place.rstrip('/')}/")]
     return next((place for place in sorted(expected, key=len, reverse=True) if place not in mounted), None)
 
 
-def _places(files: Files, table: str) -> set[str]:
+def _mount_points(files: Files, table: str) -> set[str]:
     """The second word of each line; blanks in it are written as \\040."""
     try:
         lines = files.read_bytes(table).decode(errors="surrogateescape").splitlines()

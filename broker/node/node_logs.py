@@ -33,7 +33,7 @@ class NodeLogs:
     def __init__(self, config: NodeConfig, environment: Environment) -> None:
         self._config = config
         self._environment = environment
-        self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_turns)
+        self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_file_limit)
         settings = LogSettings(
             self._open_segments,
             randrange=environment.random.randrange,
@@ -130,7 +130,7 @@ def _run_jobs(jobs: Sequence[LoadJob | CloseJob]) -> None:
         job.run()
 
 
-def _warn_of_turns(files: int) -> None:
+def _warn_of_file_limit(files: int) -> None:
     _logger.warning(
         "more partitions are in use than this process may keep files open for: %d take turns, which is slower. Let it "
         "open more files: `ulimit -n` in a shell, LimitNOFILE= in a unit of systemd, --ulimit nofile= for a container",

@@ -281,7 +281,7 @@ class Partition:
 
     # Followers and the ISR.
 
-    def note_who_is_out(self, isr_before: tuple[int, ...], now_s: float) -> None:
+    def update_out_of_sync_times(self, isr_before: tuple[int, ...], now_s: float) -> None:
         """Notes since when followers are not in sync. `isr_before` is empty where another broker led until now."""
         if len(self.isr) == len(self.replicas):
             return

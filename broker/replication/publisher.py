@@ -5,7 +5,7 @@ those that exist take their new role at once, and logs that are missing are crea
 publishers after this one wait for that. A log whose topic id is not that of the metadata is another topic's: it is
 set aside as stray. So are, with the first image, all logs of partitions that this broker has no part in.
 
-A log for which there is no room on the disk is tried again every second (`create_again`); clients are told
+A log for which there is no room on the disk is tried again every second (`retry_creation`); clients are told
 KAFKA_STORAGE_ERROR until then. Kafka takes a full disk for a failed directory.
 
 A log is never begun anew where the only copy may exist: not while a directory that may hold it is offline, and, other
@@ -44,17 +44,17 @@ from storage.failures import TransientStorageError
 from storage.log import Log
 from storage.log_config import LogConfig
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
 """How many replicas take new roles or settings without a look at the clock."""
-LOOKED_AT_ONCE: Final = 500
+SCANNED_AT_ONCE: Final = 500
 """How many changed partitions are looked through for replicas of this broker without a look at the clock."""
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
 """How many threads create logs in one directory: its file system merges what several threads want synced."""
-CREATE_AGAIN_S: Final = 1.0
+CREATE_RETRY_S: Final = 1.0
 """How long to wait before logs are tried again for which there was no room."""
 DELETE_TOPIC: Final = "delete the topic"
 ELECT_ANOTHER: Final = (
@@ -106,7 +106,7 @@ class ReplicaPublisher:
         self._is_first = True
         self._turns = asyncio.Lock()
         """Whoever creates or deletes logs holds this lock."""
-        self._without_room: dict[TopicPartition, Uuid] = {}
+        self._awaiting_disk_space: dict[TopicPartition, Uuid] = {}
         """Partitions whose logs found no room on the disk and are tried again, with their topics' ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
         """Resolved settings, by what the topic itself sets: most topics share them."""
@@ -148,11 +148,11 @@ class ReplicaPublisher:
         if delta.topics_delta is None and not is_first and not to_configure:
             return None
         topics = delta.topics_delta
-        if topics is not None and not (is_first or to_configure) and topics.size <= LOOKED_AT_ONCE:
+        if topics is not None and not (is_first or to_configure) and topics.size <= SCANNED_AT_ONCE:
             changes = topics.local_changes(self._node_id)
             if not changes.deletes and self._take_roles(changes):
                 return None
-        return partial(self._apply_in_turn, topics, to_configure, is_first=is_first)
+        return partial(self._apply_locked, topics, to_configure, is_first=is_first)
 
     def _take_roles(self, changes: LocalReplicaChanges) -> bool:
         """Gives replicas that are here their new roles, without waiting; most changes concern nothing else. Returns
@@ -168,13 +168,13 @@ class ReplicaPublisher:
             self._set_role(replica, info.partition)
         return True
 
-    async def create_again(self) -> None:
+    async def retry_creation(self) -> None:
         """Creates the logs for which there was no room, if the metadata still wants them. This is to be called from
         time to time."""
-        if not self._without_room:
+        if not self._awaiting_disk_space:
             return
         async with self._turns:
-            waiting, self._without_room = self._without_room, {}
+            waiting, self._awaiting_disk_space = self._awaiting_disk_space, {}
             missing: list[_LocalPartition] = []
             for name, topic_id in waiting.items():
                 registration = self._image.topics.partition(topic_id, name.partition)
@@ -183,7 +183,7 @@ class ReplicaPublisher:
                     missing.append(_LocalPartition(name, topic_id, registration))
             await self._create(missing)
 
-    async def _apply_in_turn(
+    async def _apply_locked(
         self, topics: TopicsDelta | None, to_configure: Iterable[Replica | None], *, is_first: bool
     ) -> None:
         async with self._turns:
@@ -212,7 +212,7 @@ class ReplicaPublisher:
                 missing.append(wanted)
             await turns.pause()
         if is_first:
-            await self._set_strays_aside()
+            await self._mark_strays()
             self._high_watermarks = {}
         if missing:
             await self._create(missing)
@@ -277,20 +277,20 @@ class ReplicaPublisher:
             partition_log = self._manager.moves.adopt(name, wanted.topic_id, assigned)
         if partition_log is None:
             return False
-        if partition_log.topic_id is None and self._is_of_nobody(partition_log):
-            log.warning("%s holds records of an unknown topic; it is set aside", partition_log.directory)
-            self._set_stray_aside(name)
+        if partition_log.topic_id is None and self._has_unknown_topic(partition_log):
+            logger.warning("%s holds records of an unknown topic; it is set aside", partition_log.directory)
+            self._mark_stray(name)
             return False
         if partition_log.topic_id is None:
             partition_log.assign_topic_id(wanted.topic_id)
         if partition_log.topic_id != wanted.topic_id:
-            log.warning("%s belongs to another topic of this name; it is set aside", partition_log.directory)
-            self._set_stray_aside(name)
+            logger.warning("%s belongs to another topic of this name; it is set aside", partition_log.directory)
+            self._mark_stray(name)
             return False
         self._host(wanted, partition_log)
         return True
 
-    def _is_of_nobody(self, partition_log: Log) -> bool:
+    def _has_unknown_topic(self, partition_log: Log) -> bool:
         """Whether nobody knows of which topic the log's records are. A log's first flush syncs its topic's id, so a log
         without one after an unclean stop was never flushed, and may be of a deleted topic of the same name. Kafka takes
         it for a stray log, too."""
@@ -333,11 +333,11 @@ class ReplicaPublisher:
         directory = None if assigned is None else self._directories.by_id(assigned)
         if directory is None and assigned not in (None, UNASSIGNED_DIRECTORY):
             if self._directories.offline:
-                log.warning("%s is not created: its log may be in a directory that is offline", name)
+                logger.warning("%s is not created: its log may be in a directory that is offline", name)
                 self._manager.set_offline(name, wanted.topic_id)
                 return None
             if assigned != MIGRATING_DIRECTORY and _is_needed(wanted.registration, self._node_id):
-                log.error(
+                logger.error(
                     "%s is offline: its only replica in sync was in a log directory that this node no longer has "
                     "(directory.id %s). Add that directory to log.dirs again, or %s",
                     name,
@@ -354,7 +354,7 @@ class ReplicaPublisher:
                 name, wanted.topic_id, self._settings_of(name.topic).log_config, now_ms, directory=directory
             )
         except StorageError as error:
-            log.error("%s cannot be created: %s", name, error)
+            logger.error("%s cannot be created: %s", name, error)
             self._manager.set_offline(name, wanted.topic_id)
             return None
 
@@ -380,12 +380,12 @@ class ReplicaPublisher:
         try:
             partition_log = self._directories.loaded(job)
         except ApiError as error:
-            log.error("%s cannot be created: %s", name, error)
+            logger.error("%s cannot be created: %s", name, error)
             partition_log = None
         if partition_log is None:
             self._manager.set_offline(name, wanted.topic_id)
             if isinstance(job.failure, TransientStorageError):
-                self._without_room[name] = wanted.topic_id
+                self._awaiting_disk_space[name] = wanted.topic_id
             return
         self._host(wanted, partition_log)
 
@@ -404,23 +404,23 @@ class ReplicaPublisher:
         except StorageError as error:
             self._manager.storage_failed(error)
 
-    async def _set_strays_aside(self) -> None:
+    async def _mark_strays(self) -> None:
         strays = [name for name in self._directories.logs if self._manager.find(*name) is None]
         turns = TimeSlicer(self._clock)
         for name in strays:
-            log.warning("%s is no partition of this broker; its log is set aside", name)
-            self._set_stray_aside(name)
+            logger.warning("%s is no partition of this broker; its log is set aside", name)
+            self._mark_stray(name)
             await turns.pause()
         while self._directories.namesakes:
             directory = self._directories.namesakes[-1].directory
-            log.warning("%s belongs to another topic of this name; it is set aside", directory)
+            logger.warning("%s belongs to another topic of this name; it is set aside", directory)
             try:
                 self._checkpoint(self._directories.mark_namesake_stray(self._clock.wall_ms()))
             except StorageError as error:
                 self._manager.storage_failed(error)
             await turns.pause()
 
-    def _set_stray_aside(self, name: TopicPartition) -> None:
+    def _mark_stray(self, name: TopicPartition) -> None:
         replica = self._manager.find(*name)
         if replica is not None:
             self._manager.remove(replica, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

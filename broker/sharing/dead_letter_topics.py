@@ -94,7 +94,7 @@ class DeadLetterTopics:
 
     async def _append(self, replica: Replica, batch: bytes) -> ErrorCode:
         now_ms, leader_epoch = self._node.clock.wall_ms(), replica.state.leader_epoch
-        appended = replica.append_in_turn(
+        appended = replica.append_or_enqueue(
             prepare_append(batch, replica.settings.rules, now_ms=now_ms), ACKS_ALL, now_ms
         )
         info = (await appended).info if isinstance(appended, asyncio.Future) else appended

@@ -59,19 +59,19 @@ def read_chunks(
     """
     while position < end:
         room = buffer
-        piece = SegmentChunk(path, position, room[: file.pread_into(room[: end - position], position)])
-        if len(piece.data) < min(len(room), end - position):
-            raise piece.corrupt("the file ends before the segment does")
-        yield piece
-        if not piece.at:
-            size = int.from_bytes(piece.data[8:LOG_OVERHEAD_BYTES], "big") + LOG_OVERHEAD_BYTES
-            if len(piece.data) == end - position or size > end - position:
-                raise piece.corrupt("the segment ends within a batch")
+        chunk = SegmentChunk(path, position, room[: file.pread_into(room[: end - position], position)])
+        if len(chunk.data) < min(len(room), end - position):
+            raise chunk.corrupt("the file ends before the segment does")
+        yield chunk
+        if not chunk.at:
+            size = int.from_bytes(chunk.data[8:LOG_OVERHEAD_BYTES], "big") + LOG_OVERHEAD_BYTES
+            if len(chunk.data) == end - position or size > end - position:
+                raise chunk.corrupt("the segment ends within a batch")
             if size > batch_bytes_max and not _is_sound(file, position, size, buffer):
-                raise piece.corrupt(f"there is no valid batch of {size} bytes")
-            piece = SegmentChunk(path, position, memoryview(file.pread(size, position)))
-            yield piece
-        position += piece.at
+                raise chunk.corrupt(f"there is no valid batch of {size} bytes")
+            chunk = SegmentChunk(path, position, memoryview(file.pread(size, position)))
+            yield chunk
+        position += chunk.at
 
 
 def _is_sound(file: File, position: int, size: int, buffer: memoryview) -> bool:

@@ -72,34 +72,34 @@ class _Pass:
         for segment in self._job.segments:
             if segment.end_offset <= first_dirty_offset:
                 continue
-            for piece in self._read(segment):
-                if self._map_piece(piece, transactions):
+            for chunk in self._read(segment):
+                if self._map_chunk(chunk, transactions):
                     return
-                self._stats.map_bytes_read += piece.at
-                yield from self._throttle.spent(piece.at)
+                self._stats.map_bytes_read += chunk.at
+                yield from self._throttle.spent(chunk.at)
             self._mapped_end_offset = segment.end_offset
 
-    def _map_piece(self, piece: SegmentChunk, transactions: TransactionTracker) -> bool:
+    def _map_chunk(self, chunk: SegmentChunk, transactions: TransactionTracker) -> bool:
         """Put the keys of a piece into the map. Returns whether it was full before the piece ended."""
         keys, first_dirty_offset = self._keys, self._job.first_dirty_offset
         while True:
-            piece.at, is_full, end_offset = keys.put_batches(piece.data, piece.at, first_dirty_offset)
+            chunk.at, is_full, end_offset = keys.put_batches(chunk.data, chunk.at, first_dirty_offset)
             self._mapped_end_offset = end_offset or self._mapped_end_offset
             if is_full:
                 return True
-            batch = piece.next_batch()
+            batch = chunk.next_batch()
             if batch is None:
                 return False
             if batch.last_offset >= first_dirty_offset:
                 try:
                     is_full, end_offset = self._map_batch(batch, transactions)
                 except DecodeError as error:
-                    raise piece.corrupt(error) from None
+                    raise chunk.corrupt(error) from None
                 self._mapped_end_offset = end_offset or self._mapped_end_offset
                 if is_full:
                     return True
                 self._mapped_end_offset = batch.next_offset
-            piece.at += batch.size
+            chunk.at += batch.size
 
     def _map_batch(self, batch: RecordBatch, transactions: TransactionTracker) -> tuple[bool, int]:
         if batch.is_control:
@@ -130,11 +130,11 @@ class _Pass:
         try:
             for segment in group:
                 retention.keeps_old_tombstones = segment.last_modified_ms > self._old_horizon_ms()
-                for piece in self._read(segment):
+                for chunk in self._read(segment):
                     size = target.size
-                    retention.copy(piece, target)
-                    stats.bytes_read += piece.at
-                    yield from self._throttle.spent(piece.at + target.size - size)
+                    retention.copy(chunk, target)
+                    stats.bytes_read += chunk.at
+                    yield from self._throttle.spent(chunk.at + target.size - size)
             aborted, transactions.still_aborted = transactions.still_aborted, []
             target.finish(aborted, last_modified_ms)
         except BaseException:

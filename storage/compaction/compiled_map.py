@@ -29,20 +29,20 @@ class CompiledKeyMap(KeyMap):
         # The pure one fails on malformed records too, and says why.
         return super().put_records(batch, records, first_offset) if put is None else put
 
-    def put_batches(self, piece: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
-        return _native.map_batches(self._map, piece, position, first_offset, crc32c)
+    def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
+        return _native.map_batches(self._map, chunk, position, first_offset, crc32c)
 
     def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
         filtered = _native.filter_records(self._map, batch.buffer[:HEADER_BYTES], records, rules)
         return super().filter_records(batch, records, rules) if filtered is None else FilterResult(*filtered)
 
     def filter_batches(
-        self, piece: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
+        self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
         records_read = records_kept = without_key = 0
         while True:
             position, lacks_room, size, count, read, kept, keyless = _native.filter_batches(
-                self._map, piece, position, rules, last_offsets, target.room(), target.places(), crc32c
+                self._map, chunk, position, rules, last_offsets, target.room(), target.places(), crc32c
             )
             target.filled(size, count)
             records_read += read

@@ -98,7 +98,7 @@ class KeyMap:
                 end_offset = record.offset + 1
         return False, end_offset
 
-    def put_batches(self, piece: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
+    def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
         """Do the same with as many plain batches of a piece as the loop can take, from the one at `position` on. The
         position of the next batch comes first."""
         return position, False, 0
@@ -149,7 +149,7 @@ class KeyMap:
         )
 
     def filter_batches(
-        self, piece: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
+        self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
         """Copy what stays of as many plain batches of a piece as the loop can take, from the one at `position` on.
 

@@ -62,32 +62,32 @@ class RecordFilter:
         self.keeps_old_tombstones = True
         """Whether those of the old formats, which have no horizon, stay in this segment."""
 
-    def copy(self, piece: SegmentChunk, target: CleanedSegment) -> None:
+    def copy(self, chunk: SegmentChunk, target: CleanedSegment) -> None:
         """Copy the whole batches of a piece. Raises CorruptLogError where one cannot be read."""
         stats = self._stats
         while True:
-            piece.at, records_read, records_kept, without_key = self._keys.filter_batches(
-                piece.data, piece.at, self._rules, self._last_offsets, target
+            chunk.at, records_read, records_kept, without_key = self._keys.filter_batches(
+                chunk.data, chunk.at, self._rules, self._last_offsets, target
             )
             stats.records_read += records_read
             stats.records_written += records_kept
             stats.invalid_records += without_key
-            batch = piece.next_batch()
+            batch = chunk.next_batch()
             if batch is None:
                 return
             try:
-                kept = self._what_stays(batch)
+                kept = self._filter_batch(batch)
             except DecodeError as error:
-                raise piece.corrupt(error) from None
+                raise chunk.corrupt(error) from None
             if kept is not None:
                 target.append(kept)
-            piece.at += batch.size
+            chunk.at += batch.size
 
-    def _what_stays(self, batch: RecordBatch) -> Buffer | None:
+    def _filter_batch(self, batch: RecordBatch) -> Buffer | None:
         """Return the batch itself, a new one in its place, or None."""
         if batch.magic < CURRENT_MAGIC:
-            stays = self._what_stays(self._in_current_format(batch))
-            return None if stays is None else self._narrowed(RecordBatch(memoryview(stays)))
+            stays = self._filter_batch(self._in_current_format(batch))
+            return None if stays is None else self._shrink_offset_range(RecordBatch(memoryview(stays)))
         if batch.is_control:
             is_needless = self._transactions.is_needless(batch)
             horizon_ms = batch.delete_horizon_ms
@@ -102,20 +102,20 @@ class RecordFilter:
             return None
         self._stats.records_read += batch.records_count
         if loses_all:
-            return _emptied(batch)
+            return _empty_batch(batch)
         if batch.is_control:
             self._stats.records_written += batch.records_count
             if not is_needless or batch.has_delete_horizon:
                 return batch.buffer
-            return _sealed(with_horizon(batch, batch.payload(), self._rules.new_horizon_ms))
+            return _seal(with_horizon(batch, batch.payload(), self._rules.new_horizon_ms))
         kept, without_key, new_batch = self._keys.filter_records(
             batch, batch.payload(self._job.max_decompressed_bytes), self._rules
         )
         self._stats.records_written += kept
         self._stats.invalid_records += without_key
         if not kept:
-            return _emptied(batch) if stays_empty else None
-        return batch.buffer if new_batch is None else _sealed(new_batch)
+            return _empty_batch(batch) if stays_empty else None
+        return batch.buffer if new_batch is None else _seal(new_batch)
 
     def _is_last_of_producer(self, batch: RecordBatch) -> bool:
         producer = self._job.live_producers.get(batch.producer_id) if batch.has_producer_id else None
@@ -137,7 +137,7 @@ class RecordFilter:
         ]
         return in_current_format(batch, records)
 
-    def _narrowed(self, batch: RecordBatch) -> Buffer:
+    def _shrink_offset_range(self, batch: RecordBatch) -> Buffer:
         """Return the batch with no more offsets than its records have. Only one that a producer has numbered needs the
         others, and the old formats know no such numbers; and the last batch of the pass, where Kafka's loses them."""
         if not batch.records_count or batch.next_offset == self._job.end_offset:
@@ -162,7 +162,7 @@ def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBa
     return RecordBatch(memoryview(new_batch), batch.position)
 
 
-def _sealed(new_batch: Buffer) -> bytes:
+def _seal(new_batch: Buffer) -> bytes:
     """Compress the records of a batch if its attributes say so, and set length and checksum."""
     header = RecordBatch(memoryview(new_batch))
     covered, records = header.buffer[ATTRIBUTES_POSITION:HEADER_BYTES], header.buffer[HEADER_BYTES:]
@@ -172,7 +172,7 @@ def _sealed(new_batch: Buffer) -> bytes:
     )
 
 
-def _emptied(batch: RecordBatch) -> bytes:
+def _empty_batch(batch: RecordBatch) -> bytes:
     covered = COVERED.pack(
         batch.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_FLAG),
         batch.last_offset_delta,

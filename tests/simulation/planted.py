@@ -58,7 +58,7 @@ def _no_truncation() -> AbstractContextManager[Any]:
 
     @contextmanager
     def planted() -> Any:
-        with patch.object(broker.replication.follower.state_machine, "_cut", cut), _no_divergence():
+        with patch.object(broker.replication.follower.state_machine, "_truncation_for", cut), _no_divergence():
             yield
 
     return planted()

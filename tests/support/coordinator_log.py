@@ -145,10 +145,10 @@ class MemoryLog:
             partition.start_offset = offset
         return self.is_synced
 
-    def is_surely_led(self, topic_partition: TopicPartition) -> bool:
+    def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
         return not (self.is_cut_off or self.has_silent_follower)
 
-    async def is_led_as_controller_says(self, topic_partition: TopicPartition) -> bool:
+    async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
         await asyncio.sleep(0)
         return not self.is_cut_off
 

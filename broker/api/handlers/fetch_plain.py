@@ -162,7 +162,7 @@ def _answer(found: _Found, context: RequestContext) -> Answer:
         header_bytes = 5 if version >= FLEXIBLE_VERSION else 4  # A quota does not count it.
         throttle_ms = context.charges.fetched(lambda: sum(map(len, parts)) - header_bytes)
     if session is not None:
-        context.node.fetch_sessions.answered_next(session, [] if throttle_ms else fetched)
+        context.node.fetch_sessions.finish_next(session, [] if throttle_ms else fetched)
     if throttle_ms:
         return FetchResponse(throttle_time_ms=throttle_ms, session_id=session_id)
     if found.size:

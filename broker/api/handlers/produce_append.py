@@ -108,7 +108,7 @@ class PartitionAppend:
     def append(self, batch: ValidatedAppend, acks: int, now_ms: int) -> asyncio.Future[AppendResult] | None:
         """Appends the batch. Where the log directory is slow the append is put off, and a future of it returned."""
         try:
-            info = self.replica.append_in_turn(batch, acks, now_ms, guard=self.guard)
+            info = self.replica.append_or_enqueue(batch, acks, now_ms, guard=self.guard)
         except Exception as error:
             self.fail(error)
             return None
@@ -154,7 +154,7 @@ class PartitionAppend:
             response.log_start_offset = self.replica.log.log_start_offset
         if isinstance(error, RecordValidationError):
             response.error_message = error.message
-            self.replica.tell_invalid(error.message or error.code.name)
+            self.replica.log_invalid_records(error.message or error.code.name)
             response.record_errors = [
                 ProduceResponse.BatchIndexAndErrorMessage(
                     batch_index=each.batch_index, batch_index_error_message=each.message

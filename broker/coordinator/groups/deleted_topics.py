@@ -78,9 +78,9 @@ class _Removal:
 
     def _gone(self, found: list[str]) -> Iterator[OffsetKey | None]:
         """Yields where offsets are to be removed. The groups that have some go to `found`."""
-        for group_id in chain(_popped(self._again), self._unseen):
+        for group_id in chain(_drain(self._again), self._unseen):
             yield None
-            for place in self._store.places_in(group_id, self._ids):
+            for place in self._store.keys_in(group_id, self._ids):
                 if True not in self._are_gone(place):
                     yield None
                     continue
@@ -100,6 +100,6 @@ class _Removal:
         return (offset_tombstone(*place),) if self._are_gone(place) == {True} else ()
 
 
-def _popped(items: deque[str]) -> Iterator[str]:
+def _drain(items: deque[str]) -> Iterator[str]:
     while items:
         yield items.popleft()

@@ -109,13 +109,13 @@ class OffsetStore:
 
     def group_ids(self) -> Iterator[str]:
         """Yields the groups that have offsets, committed or pending. The store may change in between, here and in
-        `places_in`."""
+        `keys_in`."""
         yield from list(self.committed.by_group)
         for group_id in list(self.open_producers):
             if group_id not in self.committed.by_group:
                 yield group_id
 
-    def places_in(self, group_id: str, topics: Container[str]) -> Iterator[OffsetKey]:
+    def keys_in(self, group_id: str, topics: Container[str]) -> Iterator[OffsetKey]:
         """Yields where the group has offsets, committed or pending, in some topics."""
         committed = self.committed.by_group.get(group_id, {})
         for topic in [topic for topic in committed if topic in topics]:

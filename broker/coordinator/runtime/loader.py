@@ -24,7 +24,7 @@ from protocol.schema import Buffer
 
 logger = logging.getLogger(__name__)
 
-RECORDS_BETWEEN_LOOKS_AT_THE_CLOCK: Final = 32
+RECORDS_BETWEEN_CLOCK_READS: Final = 32
 WINDOW_BYTES: Final = 128 * 1024
 """So much is searched for the last records at once."""
 KEYS_MAX: Final = 50_000
@@ -125,13 +125,13 @@ class ShardLoader:
         while keys:
             key = keys.pop()
             self._replay_record(NO_PRODUCER_ID, key, committed.pop(key))
-            if len(keys) % RECORDS_BETWEEN_LOOKS_AT_THE_CLOCK == 0:
+            if len(keys) % RECORDS_BETWEEN_CLOCK_READS == 0:
                 await self._slices.pause()
 
     async def _replay_pending(self) -> None:
         for number, (producer_id, key, record) in enumerate(self._latest.pending()):
             self._replay_record(producer_id, key, record)
-            if number % RECORDS_BETWEEN_LOOKS_AT_THE_CLOCK == 0:
+            if number % RECORDS_BETWEEN_CLOCK_READS == 0:
                 await self._slices.pause()
 
     def _replay_record(self, producer_id: int, key: bytes, record: LatestRecord) -> None:

@@ -58,7 +58,7 @@ class PartitionWriter(Protocol):
         """Returns the log start offset and the log end offset."""
         ...
 
-    def is_surely_led(self, topic_partition: TopicPartition) -> bool:
+    def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
         """Whether no other broker can be the leader by now. A leader that is cut off does not hear of its successor."""
         ...
 
@@ -66,9 +66,9 @@ class PartitionWriter(Protocol):
         """Returns the producers that have a transaction without a marker, and the first offset of each."""
         ...
 
-    async def is_led_as_controller_says(self, topic_partition: TopicPartition) -> bool:
-        """Whether the active controller knows of no other leader. This is to be asked where `is_surely_led` is False,
-        as it is while a follower is silent."""
+    async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
+        """Whether the active controller knows of no other leader. This is to be asked where `is_certainly_leader` is
+        False, as it is while a follower is silent."""
         ...
 
     async def read(

@@ -42,7 +42,7 @@ async def in_portions(items: Sequence[K], size: int, ask: Callable[[Sequence[K]]
     return found
 
 
-def joined(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
+def concat_results(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
     """Returns the items of all answers as one list, in their order."""
     return mapped(gathered(answers), lambda parts: [item for part in parts for item in part])
 

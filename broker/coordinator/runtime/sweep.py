@@ -17,7 +17,7 @@ from protocol.errors import ErrorCode
 
 T = TypeVar("T")
 
-LOOKS_PER_SLICE: Final = 1000
+ENTRIES_PER_SLICE: Final = 1000
 REMOVALS_PER_SLICE: Final = 100
 
 
@@ -26,16 +26,16 @@ class Sweep(Generic[T]):
         self,
         timers: ShardTimers,
         key: TimerKey,
-        looks: Iterator[T | None],
+        candidates: Iterator[T | None],
         tombstones: Callable[[T], Sequence[CoordinatorRecord]],
         on_end: Callable[[ErrorCode, int], None],
     ) -> None:
-        """`looks` yields each entry that seems to be over, and None for others. `tombstones` returns the records that
-        remove an entry, or none if it is not over any more. `on_end` is called once, with an error or NONE and the
+        """`candidates` yields each entry that seems to be over, and None for others. `tombstones` returns the records
+        that remove an entry, or none if it is not over any more. `on_end` is called once, with an error or NONE and the
         number of entries that were removed."""
         self._timers = timers
         self._key = key
-        self._looks = looks
+        self._candidates = candidates
         self._tombstones = tombstones
         self._on_end = on_end
         self._found: list[T] = []
@@ -43,7 +43,7 @@ class Sweep(Generic[T]):
 
     def go_on(self, now_ms: int) -> CoordinatorResult[None]:
         """Does one slice, and sets the timer for the next. This is an operation of the shard."""
-        is_last = self._look()
+        is_last = self._scan()
         removals: list[Sequence[CoordinatorRecord]] = []
         if is_last or len(self._found) >= REMOVALS_PER_SLICE:
             removals = [records for entry in self._found if (records := self._tombstones(entry))]
@@ -59,11 +59,11 @@ class Sweep(Generic[T]):
 
         return CoordinatorResult(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
 
-    def _look(self) -> bool:
+    def _scan(self) -> bool:
         """Looks at some entries. Returns whether these were the last."""
-        for _ in range(LOOKS_PER_SLICE):
+        for _ in range(ENTRIES_PER_SLICE):
             try:
-                entry = next(self._looks)
+                entry = next(self._candidates)
             except StopIteration:
                 return True
             if entry is not None:

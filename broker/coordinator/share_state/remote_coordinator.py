@@ -18,7 +18,7 @@ from broker.network.broker_links import SHARE_REQUESTS_IN_FLIGHT
 from protocol.errors import ErrorCode
 from protocol.schema import Message, UnsupportedVersionError
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 UNANSWERED: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
 
@@ -62,9 +62,9 @@ class RemoteCoordinator:
             message = f"The broker at {self.endpoint.host}:{self.endpoint.port} has no share coordinator."
             results = dict.fromkeys(calls, refusal(ErrorCode.UNSUPPORTED_VERSION, message))
         except OSError as error:  # Another place logs which brokers cannot be reached.
-            log.debug("the share coordinator at %s did not answer: %s", self.endpoint, str(error) or repr(error))
+            logger.debug("the share coordinator at %s did not answer: %s", self.endpoint, str(error) or repr(error))
         except Exception:
-            log.exception("the share coordinator at %s could not be asked", self.endpoint)
+            logger.exception("the share coordinator at %s could not be asked", self.endpoint)
         finally:
             for key, (_, give) in calls.items():
                 give(results.get(key, UNANSWERED))

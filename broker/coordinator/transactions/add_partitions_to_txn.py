@@ -28,7 +28,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
 from protocol.schema import Message, UnsupportedVersionError
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 Errors = Mapping[TopicPartition, ErrorCode]
 """The errors of partitions that are not part of the transaction."""
@@ -118,9 +118,9 @@ class AddPartitionsToTxnManager:
                     broker.close()
                 broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
             broker.ask(question)
-        return mapped(answer_of(question.answer), self._counted)
+        return mapped(answer_of(question.answer), self._count_failures)
 
-    def _counted(self, errors: Errors) -> Errors:
+    def _count_failures(self, errors: Errors) -> Errors:
         self.failures += len(errors)
         return errors
 
@@ -133,7 +133,7 @@ class AddPartitionsToTxnManager:
 
     def _ask_here(self, question: _PendingRequest) -> None:
         def answered(response: AddPartitionsToTxnResponse) -> None:
-            _give_answers(response, {question.transaction.transactional_id: question})
+            _complete_requests(response, {question.transaction.transactional_id: question})
             question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no answer yet.
 
         def done(later: asyncio.Future[AddPartitionsToTxnResponse]) -> None:
@@ -193,17 +193,17 @@ class _BrokerQueue:
         try:
             response = await self._link.send(request)
         except UnsupportedVersionError as error:
-            log.warning("%s cannot verify transactions, so none is verified: %s", self.endpoint, error)
+            logger.warning("%s cannot verify transactions, so none is verified: %s", self.endpoint, error)
             for question in questions.values():
                 question.answer.give({})
         except OSError as error:
             # Another place logs which brokers cannot be reached, and not for each producer.
-            log.debug("%s could not be asked about transactions: %s", self.endpoint, str(error) or repr(error))
+            logger.debug("%s could not be asked about transactions: %s", self.endpoint, str(error) or repr(error))
         except Exception:
-            log.exception("%s could not be asked about transactions", self.endpoint)
+            logger.exception("%s could not be asked about transactions", self.endpoint)
         else:
             assert isinstance(response, AddPartitionsToTxnResponse)
-            _give_answers(response, questions)
+            _complete_requests(response, questions)
         finally:
             for question in questions.values():
                 question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no answer yet.
@@ -217,7 +217,7 @@ class _BrokerQueue:
             question.fail(ErrorCode.NETWORK_EXCEPTION)
 
 
-def _give_answers(response: AddPartitionsToTxnResponse, questions: Mapping[str, _PendingRequest]) -> None:
+def _complete_requests(response: AddPartitionsToTxnResponse, questions: Mapping[str, _PendingRequest]) -> None:
     if response.error_code:
         code = ErrorCode(response.error_code)
         # A producer can do nothing about brokers that may not talk to each other.
@@ -231,7 +231,9 @@ def _give_answers(response: AddPartitionsToTxnResponse, questions: Mapping[str, 
         if asked is not None:
             asked.answer.give(
                 {
-                    TopicPartition(topic.name, each.partition_index): _told(each.partition_error_code, asked.operation)
+                    TopicPartition(topic.name, each.partition_index): _error_for_producer(
+                        each.partition_error_code, asked.operation
+                    )
                     for topic in result.topic_results
                     for each in topic.results_by_partition
                     if each.partition_error_code
@@ -239,7 +241,7 @@ def _give_answers(response: AddPartitionsToTxnResponse, questions: Mapping[str, 
             )
 
 
-def _told(code: int, operation: SupportedOperation) -> ErrorCode:
+def _error_for_producer(code: int, operation: SupportedOperation) -> ErrorCode:
     """Returns the error that the producer knows for this one."""
     if code == ErrorCode.PRODUCER_FENCED:
         return ErrorCode.INVALID_PRODUCER_EPOCH

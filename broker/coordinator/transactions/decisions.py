@@ -40,7 +40,7 @@ TakeProducerId: TypeAlias = Callable[[], int | None]
 Decision: TypeAlias = Transaction | ErrorCode
 
 
-def begin_producer(
+def init_producer_id(
     transactional_id: str,
     transaction: Transaction | None,
     expected: ProducerIdAndEpoch | None,

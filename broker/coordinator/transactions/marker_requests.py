@@ -20,7 +20,7 @@ class MarkerStatus(Enum):
     """The partition knows a later epoch of the producer or of the coordinator."""
 
 
-_VERDICTS: Final = {
+_STATUS_BY_ERROR: Final = {
     ErrorCode.NONE: MarkerStatus.WRITTEN,
     ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT: MarkerStatus.WRITTEN,
     ErrorCode.UNSUPPORTED_VERSION: MarkerStatus.WRITTEN,
@@ -29,9 +29,9 @@ _VERDICTS: Final = {
 }
 
 
-def verdict(error: ErrorCode) -> MarkerStatus:
+def marker_status(error: ErrorCode) -> MarkerStatus:
     """Says what an error means. Unexpected errors, of which Kafka dies, are tried again here."""
-    return _VERDICTS.get(error, MarkerStatus.RETRY)
+    return _STATUS_BY_ERROR.get(error, MarkerStatus.RETRY)
 
 
 class MarkerEntry:

@@ -23,7 +23,13 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from broker.coordinator.runtime.results import Answer
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
-from broker.coordinator.transactions.marker_requests import MarkerEntry, MarkerStatus, errors_of, request_of, verdict
+from broker.coordinator.transactions.marker_requests import (
+    MarkerEntry,
+    MarkerStatus,
+    errors_of,
+    marker_status,
+    request_of,
+)
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import grouped, slices
@@ -79,7 +85,7 @@ class MarkerSender:
         self._clock = clock
         self._queues: dict[int, _MarkerQueue] = {}
         self._local_entries: list[MarkerEntry] = []
-        self._local_answers: set[asyncio.Future[WriteTxnMarkersResponse]] = set()
+        self._local_responses: set[asyncio.Future[WriteTxnMarkersResponse]] = set()
         self._waiting: list[MarkerEntry] = []
         """Markers that are grouped by leader again after a pause."""
         self._alarm: Alarm | None = None
@@ -112,7 +118,7 @@ class MarkerSender:
         self._local_entries.clear()
         if self._alarm is not None:
             self._alarm.cancel()
-        for answer in self._local_answers:
+        for answer in self._local_responses:
             answer.cancel()
         queues = list(self._queues.values())
         self._queues.clear()
@@ -189,7 +195,7 @@ class MarkerSender:
             return
 
         def on_done(done: asyncio.Future[WriteTxnMarkersResponse]) -> None:
-            self._local_answers.discard(done)
+            self._local_responses.discard(done)
             error = None if done.cancelled() else done.exception()
             if error is not None:
                 logger.error("markers could not be written here", exc_info=error)
@@ -198,7 +204,7 @@ class MarkerSender:
             else:
                 self.answered(entries, done.result())
 
-        self._local_answers.add(answer)
+        self._local_responses.add(answer)
         answer.add_done_callback(on_done)
 
     def ready(self, entries: Iterable[MarkerEntry]) -> list[MarkerEntry]:
@@ -215,16 +221,16 @@ class MarkerSender:
         errors = errors_of(response)
         for entry in entries:
             if not entry.pending.is_cancelled:
-                self._answered(entry, errors)
+                self._handle_errors(entry, errors)
 
-    def _answered(self, entry: MarkerEntry, errors: dict[tuple[int, TopicPartition], ErrorCode]) -> None:
+    def _handle_errors(self, entry: MarkerEntry, errors: dict[tuple[int, TopicPartition], ErrorCode]) -> None:
         pending = entry.pending
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
         for partition in entry.partitions:
             # If the answer leaves out a partition, its marker is sent again.
             error = errors.get((pending.producer_id, partition), ErrorCode.UNKNOWN_SERVER_ERROR)
-            outcome = verdict(error)
+            outcome = marker_status(error)
             if outcome is MarkerStatus.REFUSED and not self._is_of_earlier_epoch(entry):
                 logger.error("%s is refused by %s: %s; it is not sent again", pending, partition, error.name)
                 pending.cancel()

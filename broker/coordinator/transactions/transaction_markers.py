@@ -115,7 +115,7 @@ class TransactionMarkers:
         origin = AppendOrigin.COORDINATOR
         try:
             prepared = prepare_append(batch, replica.settings.rules, now_ms=now_ms, origin=origin)
-            info = replica.append_in_turn(
+            info = replica.append_or_enqueue(
                 prepared, ACKS_ALL, now_ms, origin, transaction_version=marker.transaction_version
             )
         except Exception as error:

@@ -26,8 +26,8 @@ from broker.coordinator.transactions.decisions import (
     TakeProducerId,
     abort_without_client,
     add_partitions,
-    begin_producer,
     end_transaction,
+    init_producer_id,
     verify_partitions,
 )
 from broker.coordinator.transactions.listing import ListFilter
@@ -160,7 +160,7 @@ class TransactionShard:
     def init_producer_id(
         self, transactional_id: str, timeout_ms: int, expected: ProducerIdAndEpoch | None, now_ms: int
     ) -> CoordinatorResult[ProducerReply]:
-        decision = begin_producer(
+        decision = init_producer_id(
             transactional_id,
             self.transactions.get(transactional_id),
             expected,

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-WATCH_S: Final = 1.0
+ABORT_CHECK_S: Final = 1.0
 """How long a compactor may go on with a pass that nobody wants any more."""
 RETRY_S: Final = 1.0
 """How long to wait before a step is tried again for which the disk had no room."""
@@ -88,7 +88,7 @@ class CleanerPass:
             or replica.topic_partition in self._manager.moves
         )
 
-    async def run(self, means: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
+    async def run(self, cleaner_config: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
         """Does the pass. `rate` tells how many bytes a second it may read and write now. Returns None if it was given
         up. Raises CompactionFailed, and StorageError where the disk has failed. The compactor has ended unless there is
         a result."""
@@ -96,7 +96,7 @@ class CleanerPass:
         try:
             segments = await self.replica.change_log(self._claim_segments)
             if segments:
-                result = await self._run(segments, means, rate)
+                result = await self._run(segments, cleaner_config, rate)
         finally:
             self._log.is_being_compacted = False
             if result is None:
@@ -111,11 +111,11 @@ class CleanerPass:
         return [each for each in self._log.segments if each.base_offset < self.cleanable.end_offset]
 
     async def _run(
-        self, segments: Sequence[Segment], means: CleanerConfig, rate: Callable[[], float]
+        self, segments: Sequence[Segment], cleaner_config: CleanerConfig, rate: Callable[[], float]
     ) -> CompactionResult | None:
         log, now_ms = self._log, self._manager.clock.wall_ms()
         try:
-            job = await self._lane.run(_job, log, segments, self.cleanable, means, rate(), now_ms)
+            job = await self._lane.run(_job, log, segments, self.cleanable, cleaner_config, rate(), now_ms)
         except (OSError, ApiError) as error:
             if self._is_wanted:
                 raise CompactionError(str(error)) from error
@@ -142,7 +142,7 @@ class CleanerPass:
         report = asyncio.ensure_future(self.compactor.report())
         try:
             while self._is_wanted:
-                await asyncio.wait((report, self._given_up), timeout=WATCH_S, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait((report, self._given_up), timeout=ABORT_CHECK_S, return_when=asyncio.FIRST_COMPLETED)
                 if report.done():
                     return report.result()
             return None
@@ -194,7 +194,7 @@ def _job(
     log: Log,
     segments: Sequence[Segment],
     cleanable: CleanableRange,
-    means: CleanerConfig,
+    cleaner_config: CleanerConfig,
     bytes_per_second: float,
     now_ms: int,
 ) -> CompactionJob:
@@ -220,9 +220,9 @@ def _job(
         time_index_entries_max=config.time_index_entries_max,
         index_interval_bytes=config.index_interval_bytes,
         max_message_bytes=config.max_message_bytes,
-        max_decompressed_bytes=means.max_decompressed_bytes,
-        map_bytes=means.map_bytes,
-        map_load_factor=means.map_load_factor,
-        io_buffer_bytes=means.io_buffer_bytes,
+        max_decompressed_bytes=cleaner_config.max_decompressed_bytes,
+        map_bytes=cleaner_config.map_bytes,
+        map_load_factor=cleaner_config.map_load_factor,
+        io_buffer_bytes=cleaner_config.io_buffer_bytes,
         max_bytes_per_second=bytes_per_second,
     )

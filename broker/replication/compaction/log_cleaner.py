@@ -26,7 +26,7 @@ from broker.environment.compactors import CompactionError, Compactor, CompactorD
 from broker.environment.time_slicing import TimeSlicer, grouped, slices
 from broker.replication.compaction.cleanable_range import CleanableRange, LogSummary, SegmentSummary, cleanable
 from broker.replication.compaction.cleaner_pass import CleanerConfig, CleanerPass
-from broker.replication.compaction.stats import CleanerStats, described
+from broker.replication.compaction.stats import CleanerStats, describe_pass
 from broker.replication.directories.maintenance import delete_old_segments
 from broker.replication.replica import Replica
 from config.dynamic import ConfigLayers
@@ -40,11 +40,11 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-LOOKED_AT_ONCE: Final = 64
+INSPECTED_AT_ONCE: Final = 64
 """How many logs one executor call looks at."""
-LOOK_AGAIN_MS: Final = 60_000
+INSPECTION_TTL_MS: Final = 60_000
 """How long what was found out about a log with compaction lags holds at most."""
-LOOKS_SHARE: Final = 0.1
+INSPECTION_TIME_RATIO: Final = 0.1
 """How much of the time looks may take, however small log.cleaner.backoff.ms is."""
 REST_S_MAX: Final = 5.0
 IDLE_S: Final = 60.0
@@ -95,7 +95,7 @@ class _Inspection:
             and active.time_waited_for_roll(now_ms, now_ms) > config.max_compaction_lag_ms
         )
         """Whether the active segment has to make room for a new one, so that its records are compacted in time."""
-        lags_ms = [LOOK_AGAIN_MS]
+        lags_ms = [INSPECTION_TTL_MS]
         lags_ms += [config.min_compaction_lag_ms // 10] if has_min_lag else []
         lags_ms += [config.max_compaction_lag_ms // 10] if has_max_lag else []
         self._until_ms = now_ms + min(lags_ms) if has_min_lag or has_max_lag else UNLIMITED
@@ -154,7 +154,7 @@ class LogCleaner:
         self._failures: dict[Replica, _CleanerFailure] = {}
         self._idle: list[tuple[Compactor, float]] = []
         """Compactors without a pass, and since when."""
-        self._nobody: _CleanerFailure | None = None
+        self._compactor_failure: _CleanerFailure | None = None
         """Why there are no compactors, if there are none."""
         self._has_news = asyncio.Event()
         self._is_stopping = False
@@ -186,7 +186,7 @@ class LogCleaner:
     def reconfigure(self, layers: ConfigLayers) -> None:
         """Takes over changed settings. Where they change what a pass may use, all begin anew, as in Kafka."""
         before, self._config = self._config, layers.effective
-        if _means(before) != _means(self._config):
+        if _cleaner_config(before) != _cleaner_config(self._config):
             for each in self._passes.values():
                 each.give_up()
         else:
@@ -211,7 +211,7 @@ class LogCleaner:
     @property
     def dead_compactors(self) -> int:
         """How many compactors have died of logs that nobody has been able to compact since."""
-        failures = [*self._failures.values(), *([] if self._nobody is None else [self._nobody])]
+        failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 
     # Choosing.
@@ -222,21 +222,21 @@ class LogCleaner:
             began_s = self._clock.monotonic()
             try:
                 await self._end_idle()
-                if await self._look() and len(self._passes) < self._config.log_cleaner_threads:
+                if await self._clean_dirtiest() and len(self._passes) < self._config.log_cleaner_threads:
                     continue
                 await self._apply_retention()
             except Exception:
                 logger.exception("looking for logs to compact failed")
-            rest_s = min((self._clock.monotonic() - began_s) / LOOKS_SHARE, REST_S_MAX)
+            rest_s = min((self._clock.monotonic() - began_s) / INSPECTION_TIME_RATIO, REST_S_MAX)
             wait_s = max(self._config.log_cleaner_backoff_ms / 1000, rest_s)
             # Not asyncio.wait_for: that may take no notice of being cancelled when there is news at the same time.
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(wait_s, IDLE_S) if self._idle else wait_s):
                     await self._has_news.wait()
 
-    async def _look(self) -> bool:
+    async def _clean_dirtiest(self) -> bool:
         """Looks at the logs that are compacted, and begins a pass if one is worthwhile and may begin."""
-        await self._find_out(self._clock.wall_ms())
+        await self._refresh_inspections(self._clock.wall_ms())
         dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
         turns = TimeSlicer(self._clock)
@@ -255,7 +255,7 @@ class LogCleaner:
             return False
         if any(each.is_given_up for each in self._passes.values()):
             return False  # It may still have more memory than there is for one now.
-        if self._nobody is not None and self._clock.monotonic() < self._nobody.until_s:
+        if self._compactor_failure is not None and self._clock.monotonic() < self._compactor_failure.until_s:
             return False
         return self._begin(dirtiest[1], dirtiest[2])
 
@@ -267,7 +267,7 @@ class LogCleaner:
         failure = self._failures.get(replica)
         return failure is None or self._clock.monotonic() >= failure.until_s
 
-    async def _find_out(self, now_ms: int) -> None:
+    async def _refresh_inspections(self, now_ms: int) -> None:
         """Brings what is known of the logs up to date."""
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
@@ -284,8 +284,8 @@ class LogCleaner:
                 known[replica] = found
         for path, replicas in grouped(changed, lambda replica: replica.log.log_dir).items():
             lane = self._manager.executor.lane(f"{path}:read")
-            for part in slices(replicas, LOOKED_AT_ONCE):
-                looks = await lane.run(_look_at, part, now_ms)
+            for part in slices(replicas, INSPECTED_AT_ONCE):
+                looks = await lane.run(_inspect_logs, part, now_ms)
                 for replica, found in looks:
                     known[replica] = found
                     await self._prepare(replica, found)
@@ -317,7 +317,7 @@ class LogCleaner:
             if _may_have_old_segments(replica.log):
                 logs.append(replica)
         for replicas in grouped(logs, lambda replica: replica.log.log_dir).values():
-            for part in slices(replicas, LOOKED_AT_ONCE):
+            for part in slices(replicas, INSPECTED_AT_ONCE):
                 await delete_old_segments(self._manager, part, self._clock)
 
     # Passes.
@@ -348,14 +348,14 @@ class LogCleaner:
         replica, found = begun.replica, begun.cleanable
         self._share_rate()
         try:
-            result = await begun.run(_means(self._config), lambda: self._rate)
+            result = await begun.run(_cleaner_config(self._config), lambda: self._rate)
             if result is not None:
                 self._idle.append((begun.compactor, self._clock.monotonic()))
                 self.stats.done(result.stats, self._config.log_cleaner_threads)
-                self._nobody = None
+                self._compactor_failure = None
                 if self._failures.pop(replica, None) is not None:
                     logger.info("%s can be compacted again", replica.topic_partition)
-                logger.info("%s: %s", replica.topic_partition, described(found, result))
+                logger.info("%s: %s", replica.topic_partition, describe_pass(found, result))
                 self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
         except CompactionError as error:
             self._failed(replica, error)
@@ -374,7 +374,7 @@ class LogCleaner:
             return
         now_s = self._clock.monotonic()
         if isinstance(error, CompactorUnavailableError):
-            failure = self._nobody = _CleanerFailure(error, now_s, self._nobody)
+            failure = self._compactor_failure = _CleanerFailure(error, now_s, self._compactor_failure)
             what = "no log can be compacted"
         else:
             failure = self._failures[replica] = _CleanerFailure(error, now_s, self._failures.get(replica))
@@ -402,7 +402,7 @@ class LogCleaner:
             each.compactor.limit(self._rate)
 
 
-def _means(config: NodeConfig) -> CleanerConfig:
+def _cleaner_config(config: NodeConfig) -> CleanerConfig:
     threads = config.log_cleaner_threads
     return CleanerConfig(
         map_bytes=min(config.log_cleaner_dedupe_buffer_size // threads, MAP_BYTES_MAX),
@@ -412,7 +412,7 @@ def _means(config: NodeConfig) -> CleanerConfig:
     )
 
 
-def _look_at(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replica, _Inspection]]:
+def _inspect_logs(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replica, _Inspection]]:
     looks = []
     for replica in replicas:
         try:

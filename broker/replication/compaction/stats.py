@@ -10,7 +10,7 @@ from storage.compaction.job import CompactionResult, CompactionStats
 
 class CleanerStats:
     def __init__(self, now_ms: int) -> None:
-        self.last_look_ms = now_ms
+        self.last_inspection_ms = now_ms
         self.dirty_ratio = 0.0
         """The largest of all logs, as of the last look."""
         self.delay_ms = 0
@@ -19,7 +19,7 @@ class CleanerStats:
         """Those of the last passes, as many as there may be at a time."""
 
     def looked(self, now_ms: int, dirty_ratio: float, delay_ms: int) -> None:
-        self.last_look_ms, self.dirty_ratio, self.delay_ms = now_ms, dirty_ratio, delay_ms
+        self.last_inspection_ms, self.dirty_ratio, self.delay_ms = now_ms, dirty_ratio, delay_ms
 
     def done(self, stats: CompactionStats, passes_at_once: int) -> None:
         self._last.append(stats)
@@ -40,7 +40,7 @@ class CleanerStats:
         return max((each.map_utilization for each in self._last), default=0.0)
 
 
-def described(cleanable: CleanableRange, result: CompactionResult) -> str:
+def describe_pass(cleanable: CleanableRange, result: CompactionResult) -> str:
     """Tells of a finished pass in a line."""
     stats = result.stats
     seconds = max(stats.seconds, 0.001)

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 COPY_BYTES: Final = 1024 * 1024
-COPIES_PER_TURN: Final = 16
+COPIES_PER_ROUND: Final = 16
 """How often the thread copies before it looks whether the move is still wanted."""
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
 """How much is copied while nothing can be written, which takes a few milliseconds."""
@@ -236,7 +236,7 @@ class DirectoryMoves:
         if not move.is_wanted:
             return False
         lane = manager.executor.lane(f"{move.path}:move")
-        copies = COPIES_PER_TURN if quota.bound is None else 1
+        copies = COPIES_PER_ROUND if quota.bound is None else 1
         now_ms = manager.clock.wall_ms()
         turn, size = await lane.run(_copy_some, replica.log, move.future, replica.state.leader_epoch, now_ms, copies)
         quota.record(size)
@@ -313,7 +313,7 @@ class DirectoryMoves:
 
         def synced(failure: Exception | None) -> None:
             try:
-                finished.set_result(self._take_place(replica, current, future, failure))
+                finished.set_result(self._complete_replacement(replica, current, future, failure))
             except Exception as error:
                 finished.set_exception(error)
 
@@ -321,7 +321,7 @@ class DirectoryMoves:
         # Now, so that whoever reads the old log on another thread and fails is not taken for a sign of a bad disk.
         replica.replace_log(future)
 
-    def _take_place(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
+    def _complete_replacement(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
         """Ends the move, now that `current` has made room. `failure` is why its directory could not be synced."""
         directories, name = self._directories, replica.topic_partition
         if isinstance(failure, StorageError) and not isinstance(failure, TransientStorageError):
@@ -380,7 +380,7 @@ class DirectoryMoves:
 
 def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_CopyStatus, int]:
     """Copies a limited number of times. Returns how the turn ended, and how many bytes were copied."""
-    if _has_parted(current, future):
+    if _has_diverged(current, future):
         return _CopyStatus.PARTED, 0
     total = 0
     try:
@@ -404,7 +404,7 @@ def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies
 def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_synced: bool) -> tuple[bool, int]:
     """Copies what is missing, while nothing is written. Returns whether the copy is whole now, and how many bytes there
     were."""
-    if _has_parted(current, future):
+    if _has_diverged(current, future):
         return False, 0
     size = _copy(current, future, leader_epoch, now_ms, LAST_BYTES_MAX)
     if future.log_end_offset < current.log_end_offset or future.log_start_offset < current.log_start_offset:
@@ -418,7 +418,7 @@ def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_
     return True, size
 
 
-def _has_parted(current: Log, future: Log) -> bool:
+def _has_diverged(current: Log, future: Log) -> bool:
     is_new = future.is_empty and future.log_end_offset == 0
     if not is_new and future.log_end_offset < current.log_start_offset:
         return True

@@ -114,12 +114,12 @@ class WriteQueue:
                 done(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
             else:
                 done(outcome.value if outcome.error is None else outcome.error)
-            self._tell_replica()
-            self._go_on()
+            self._notify_replica()
+            self._start_next()
 
         self.when_idle(start)
 
-    def _tell_replica(self) -> None:
+    def _notify_replica(self) -> None:
         """Has everything follow the log that waited for it, unless other work has the log by now and will do so."""
         if self._replica.is_stopped or self.is_writing:
             return
@@ -129,7 +129,7 @@ class WriteQueue:
         else:
             self._replica.advance_high_watermark()  # A follower's fetch would have moved it meanwhile.
 
-    def _go_on(self) -> None:
+    def _start_next(self) -> None:
         """Gives the log to whoever is next: first to work that waits for an idle log, then to the writes."""
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
@@ -214,8 +214,8 @@ class WriteQueue:
             self._fail(write, write.error)
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
-        self._tell_replica()
-        self._go_on()
+        self._notify_replica()
+        self._start_next()
 
     def _fail(self, write: _Write, error: Exception) -> None:
         """Refuses a write. The refusal is remembered at once, since the next batch in the queue may be written before

@@ -27,7 +27,7 @@ class LostLeaders:
         self._clock = clock
         self._lost: dict[int, tuple[float, float]] = {}
         """For each lost broker, when it was lost, and until when answers wait for news of it."""
-        self._news = ChangeNotifier()
+        self._notifier = ChangeNotifier()
 
     def __bool__(self) -> bool:
         return bool(self._lost)
@@ -50,8 +50,8 @@ class LostLeaders:
 
     def on_metadata(self) -> None:
         """Has those who wait look again, since the metadata may say now who leads."""
-        self._news.tell()
+        self._notifier.notify()
 
     async def news(self, timeout_s: float) -> None:
         """Waits until there is news, or the time is up."""
-        await self._news.wait(timeout_s)
+        await self._notifier.wait(timeout_s)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from broker.replication.replica import Replica
     from broker.replication.replica_manager import ReplicaManager
 
-NO_ROOM_RETRY_S: Final = 1.0
+DISK_FULL_RETRY_S: Final = 1.0
 
 
 class FollowerStartOffsets:
@@ -47,6 +47,6 @@ class FollowerStartOffsets:
         elif log.log_start_offset != offset:
             return  # It has moved on, and the write for that is under way.
         elif self._manager.directories.of(log).is_checkpoint_due:
-            asyncio.get_running_loop().call_later(NO_ROOM_RETRY_S, self._write, replica)
+            asyncio.get_running_loop().call_later(DISK_FULL_RETRY_S, self._write, replica)
         elif self._told.pop(replica, None) is not None:
             self._manager.fetchers.has_stored_start(replica)

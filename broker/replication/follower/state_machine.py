@@ -76,7 +76,7 @@ class Follower(Protocol):
     def own_end_offset(self) -> int: ...
 
     @property
-    def told_log_start_offset(self) -> int: ...
+    def reported_log_start_offset(self) -> int: ...
 
 
 class FollowerQuota(Protocol):
@@ -129,7 +129,7 @@ class FetchState:
         """The partition pauses until then, after a failure."""
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
-        self.go_on()
+        self.resume()
         log = replica.log
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
             # Records of a format without epochs: what lies above the high watermark cannot be compared with the leader.
@@ -138,7 +138,7 @@ class FetchState:
     def __repr__(self) -> str:
         return f"<{self.replica.topic_partition} {self.phase.name} at {self.offset} in epoch {self.leader_epoch}>"
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Has the next fetch begin where the log ends now."""
         log = self.replica.log
         self.phase, self.cut = FetchPhase.FETCHING, None
@@ -154,7 +154,7 @@ class FetchState:
         return self.lag is None or self.lag > 0
 
     @property
-    def is_troubled(self) -> bool:
+    def needs_recovery(self) -> bool:
         return self.failures > 0 or self.phase is FetchPhase.FENCED
 
     @property
@@ -179,7 +179,7 @@ class FetcherStateMachine:
         """Partitions of which the leader has to be told something."""
         self._pausing: dict[FetchKey, None] = {}
         self._unsynced: dict[FetchKey, None] = {}
-        self._troubled: dict[FetchKey, None] = {}
+        self._needing_recovery: dict[FetchKey, None] = {}
         """Partitions whose logs have to be cut, or whose offsets the leader has to be asked for."""
         self._lagging: dict[FetchKey, None] = {}
         """Partitions that a quota may hold back."""
@@ -211,25 +211,25 @@ class FetcherStateMachine:
     def remove(self, key: FetchKey) -> None:
         if self._states.pop(key, None) is not None:
             self._changed[key] = None
-            for of_some in (self._pausing, self._unsynced, self._troubled, self._lagging):
+            for of_some in (self._pausing, self._unsynced, self._needing_recovery, self._lagging):
                 of_some.pop(key, None)
 
     def _touch(self, state: FetchState) -> None:
         self._changed[state.key] = None
         if state.phase in (FetchPhase.TRUNCATING, FetchPhase.OUT_OF_RANGE):
-            self._troubled[state.key] = None
+            self._needing_recovery[state.key] = None
 
     # What to do.
 
     def cuts(self, now_s: float) -> list[FetchState]:
-        return self._troubled_in(FetchPhase.TRUNCATING, now_s)
+        return self._states_in_phase(FetchPhase.TRUNCATING, now_s)
 
     def look_ups(self, now_s: float) -> list[FetchState]:
         """Returns the partitions for which the leader has to be asked where its log begins and ends."""
-        return self._troubled_in(FetchPhase.OUT_OF_RANGE, now_s)
+        return self._states_in_phase(FetchPhase.OUT_OF_RANGE, now_s)
 
-    def _troubled_in(self, phase: FetchPhase, now_s: float) -> list[FetchState]:
-        states = [self._states[key] for key in self._troubled]
+    def _states_in_phase(self, phase: FetchPhase, now_s: float) -> list[FetchState]:
+        states = [self._states[key] for key in self._needing_recovery]
         return [state for state in states if state.phase is phase and state.ready_s <= now_s]
 
     @property
@@ -325,7 +325,7 @@ class FetcherStateMachine:
         log = state.replica.log
         # More than a segment holds could not be appended at once.
         max_bytes = min(self._max_bytes, log.config.segment_bytes)
-        start_offset = state.replica.told_log_start_offset
+        start_offset = state.replica.reported_log_start_offset
         return PartitionRequest(state.offset, state.leader_epoch, state.last_fetched_epoch, start_offset, max_bytes)
 
     # What came of it.
@@ -362,7 +362,9 @@ class FetcherStateMachine:
             case ErrorCode.NONE if data.diverging_epoch.epoch < 0:
                 return FetchAction.APPEND
             case ErrorCode.NONE:
-                state.truncate(_cut(state.replica.log, data.diverging_epoch.epoch, data.diverging_epoch.end_offset))
+                state.truncate(
+                    _truncation_for(state.replica.log, data.diverging_epoch.epoch, data.diverging_epoch.end_offset)
+                )
             case ErrorCode.OFFSET_OUT_OF_RANGE:
                 state.phase = FetchPhase.OUT_OF_RANGE
             case ErrorCode.FENCED_LEADER_EPOCH:
@@ -379,7 +381,7 @@ class FetcherStateMachine:
             return
         log = state.replica.log
         has_grown = log.log_end_offset != state.offset
-        state.go_on()
+        state.resume()
         self._set_lag(state, high_watermark)
         if is_cut_short:
             self.pause(state, now_s)
@@ -388,7 +390,7 @@ class FetcherStateMachine:
         asked = self.session.asked.get(state.key)
         if has_grown:
             self._states[state.key] = self._states.pop(state.key)
-        if has_grown or asked is None or asked.log_start_offset != state.replica.told_log_start_offset:
+        if has_grown or asked is None or asked.log_start_offset != state.replica.reported_log_start_offset:
             self._changed[state.key] = None
         if not state.is_synced:
             self._unsynced[state.key] = None
@@ -411,8 +413,8 @@ class FetcherStateMachine:
 
     def truncated(self, state: FetchState) -> None:
         if self.is_current(state):
-            self._troubled.pop(state.key, None)
-            state.go_on()
+            self._needing_recovery.pop(state.key, None)
+            state.resume()
             state.failures = 0
             self._touch(state)
 
@@ -420,7 +422,7 @@ class FetcherStateMachine:
         """Decides how to go on, now that it is known where the leader's log begins and ends."""
         if not self.is_current(state) or state.phase is not FetchPhase.OUT_OF_RANGE:
             return
-        self._troubled.pop(state.key, None)
+        self._needing_recovery.pop(state.key, None)
         own_end_offset = state.replica.log.log_end_offset
         self._set_lag(state, log_end_offset)
         if log_end_offset < own_end_offset:
@@ -429,14 +431,14 @@ class FetcherStateMachine:
             state.truncate(Truncation(log_start_offset, is_whole=True))
         else:
             # By now the leader has it.
-            state.go_on()
+            state.resume()
             self.pause(state, now_s)
         self._touch(state)
 
     def look_up_failed(self, state: FetchState, code: ErrorCode, now_s: float) -> None:
         if self.is_current(state):
             if code == ErrorCode.FENCED_LEADER_EPOCH:
-                self._troubled.pop(state.key, None)
+                self._needing_recovery.pop(state.key, None)
                 state.phase = FetchPhase.FENCED
             else:
                 self.pause(state, now_s)
@@ -455,7 +457,7 @@ def backoff_s(failures: int, max_s: float) -> float:
     return min(FIRST_BACKOFF_S * 2.0 ** min(failures, 30), max_s)
 
 
-def _cut(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
+def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
     """Returns where to cut the log. The leader has said that `epoch` is its last one up to the epoch it was asked with,
     and that this epoch ends there at `end_offset`."""
     if end_offset < 0:

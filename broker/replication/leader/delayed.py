@@ -72,7 +72,7 @@ class OffsetWaiter:
             self._produce.finished(self)
 
 
-_NOBODY: Final[deque[OffsetWaiter]] = deque()
+_NO_WAITERS: Final[deque[OffsetWaiter]] = deque()
 """Nothing is ever added to this queue. Most of the queues of thousands of partitions are never used, and each would
 take half a kilobyte."""
 
@@ -83,13 +83,13 @@ class OffsetQueue:
     __slots__ = ("waiters",)
 
     def __init__(self) -> None:
-        self.waiters = _NOBODY
+        self.waiters = _NO_WAITERS
 
     def __len__(self) -> int:
         return len(self.waiters)
 
     def add(self, waiter: OffsetWaiter) -> None:
-        if self.waiters is _NOBODY:
+        if self.waiters is _NO_WAITERS:
             self.waiters = deque()
         waiters = self.waiters
         if waiters and waiters[-1].offset > waiter.offset:
@@ -104,7 +104,7 @@ class OffsetQueue:
 
     def fail(self, code: ErrorCode) -> None:
         """Tells everybody `code`: their offsets will not be reached any more."""
-        waiters, self.waiters = self.waiters, _NOBODY
+        waiters, self.waiters = self.waiters, _NO_WAITERS
         for waiter in waiters:
             waiter.finish(code)
 

@@ -149,7 +149,7 @@ def read_all(
             if (
                 data.diverging_epoch is not _NO_DIVERGENCE
                 or data.preferred_read_replica >= 0
-                or (params.replica_id >= 0 and replica.is_to_tell(asked.high_watermark))
+                or (params.replica_id >= 0 and replica.should_propagate_high_watermark(asked.high_watermark))
             ):
                 result.is_urgent = True
             result.asked[replica] = asked
@@ -170,7 +170,7 @@ def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchPara
     try:
         replica.check_epoch(asked.current_leader_epoch, leader_only=params.leader_only)
         partition_log = replica.log
-        if params.is_from_follower and replica.is_to_tell(asked.high_watermark):
+        if params.is_from_follower and replica.should_propagate_high_watermark(asked.high_watermark):
             return params.min_bytes
         if params.is_from_follower and manager.is_held_back(replica, params.replica_id):
             return 0
@@ -241,7 +241,7 @@ def _read(
     if params.rack and params.replica_id < 0 and params.has_client_metadata:
         preferred = manager.preferred_read_replica(replica, params, asked.fetch_offset)
         if preferred is not None:
-            return _elsewhere(log, asked, preferred), 0
+            return _redirect_to_replica(log, asked, preferred), 0
     # Taken before the read: what is appended meanwhile must not make a follower look as if it lagged.
     high_watermark, log_end_offset = log.high_watermark, log.log_end_offset
     if params.replica_id >= 0:
@@ -301,7 +301,7 @@ def _read(
     return data, size
 
 
-def _elsewhere(log: Log, asked: FetchPartition, broker_id: int) -> PartitionData:
+def _redirect_to_replica(log: Log, asked: FetchPartition, broker_id: int) -> PartitionData:
     """Another replica is to be read from."""
     return PartitionData(
         partition_index=asked.partition,

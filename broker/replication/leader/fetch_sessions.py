@@ -406,7 +406,7 @@ class FetchSessions:
         self, session_id: int, epoch: int, asked: Iterable[Asked], *, uses_topic_ids: bool
     ) -> FetchSession | None:
         """Returns the session of which this is a consumer's next request, with what that asks for. Returns None where
-        `open` has to look, which may follow in any case. The session goes on with `answered_next`."""
+        `open` has to look, which may follow in any case. The session goes on with `finish_next`."""
         session = self._sessions.get(session_id)
         if (
             session is None
@@ -427,7 +427,7 @@ class FetchSessions:
             known.last_fetched_epoch = -1
         return session
 
-    def answered_next(self, session: FetchSession, fetched: Iterable[Fetched]) -> None:
+    def finish_next(self, session: FetchSession, fetched: Iterable[Fetched]) -> None:
         """Takes note of a request that `find_next` has found, and of the partitions in its answer."""
         self._touch(session)
         session.epoch = next_epoch(session.epoch)

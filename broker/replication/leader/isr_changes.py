@@ -25,7 +25,7 @@ from protocol.ids import Uuid
 from protocol.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
 from raft.rpc import error_code
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
@@ -71,7 +71,7 @@ class IsrChanges:
         self._controller = controller
         self._pending: dict[tuple[Uuid, int], _Proposal] = {}
         self._task: asyncio.Task[None] | None = None
-        self._retry = RetryBackoff(log, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
+        self._retry = RetryBackoff(logger, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
 
     def propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
         """Proposes another ISR to the controller. There must be no other proposal for the partition."""
@@ -119,13 +119,13 @@ class IsrChanges:
                 proposal = batch.pop(key, None)
                 if proposal is None or self._pending.get(key) is not proposal:
                     continue
-                if self._take_answer(proposal, answer):
+                if self._handle_response(proposal, answer):
                     del self._pending[key]
                 else:
                     refusal = error_code(answer.error_code).name
         return "no answer for some partitions" if any(key in self._pending for key in batch) else refusal
 
-    def _take_answer(self, proposal: _Proposal, answer: AlterPartitionResponse.PartitionData) -> bool:
+    def _handle_response(self, proposal: _Proposal, answer: AlterPartitionResponse.PartitionData) -> bool:
         """Does what the controller's answer to one proposal asks for. Returns False if the proposal is to be sent
         again."""
         replica, code = proposal.replica, answer.error_code
@@ -133,13 +133,13 @@ class IsrChanges:
             return True
         if code == ErrorCode.NONE:
             if replica.isr_committed(tuple(answer.isr), answer.partition_epoch):
-                log.info("%s: in sync are %s", replica.topic_partition, ", ".join(map(str, answer.isr)))
+                logger.info("%s: in sync are %s", replica.topic_partition, ", ".join(map(str, answer.isr)))
             replica.advance_high_watermark()
             return True
         if code not in TAKEN_BACK:
             return False
         name = error_code(code).name
-        log.info("%s: the in-sync replicas %s were refused: %s", replica.topic_partition, proposal.isr, name)
+        logger.info("%s: the in-sync replicas %s were refused: %s", replica.topic_partition, proposal.isr, name)
         replica.isr_proposal_failed()
         replica.advance_high_watermark()
         return True

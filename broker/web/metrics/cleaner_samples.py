@@ -26,7 +26,7 @@ def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Sa
         samples.add(f"{manager}uncleanable_partitions_count", count, path)
         samples.add(f"{manager}uncleanable_bytes", sizes[path], path)
     samples.add(f"{manager}max_dirty_percent", int(100 * stats.dirty_ratio))
-    samples.add(f"{manager}time_since_last_run_ms", max(0, now_ms - stats.last_look_ms))
+    samples.add(f"{manager}time_since_last_run_ms", max(0, now_ms - stats.last_inspection_ms))
     samples.add(f"{threads}max_clean_time_secs", int(stats.longest_s))
     samples.add(f"{threads}max_compaction_delay_secs", stats.delay_ms // 1000)
     samples.add(f"{threads}cleaner_recopy_percent", int(100 * stats.recopied_ratio))

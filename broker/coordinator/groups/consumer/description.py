@@ -27,12 +27,12 @@ def described_group(group: ConsumerGroup, default_assignor: str, topics: TopicMe
         assignment_epoch=group.assignment_epoch,
         assignor_name=group.preferred_assignor(default_assignor),
         members=[
-            _described_member(group, group.members[each], topics) for each in sorted(group.members, key=table_position)
+            _describe_member(group, group.members[each], topics) for each in sorted(group.members, key=table_position)
         ],
     )
 
 
-def _described_member(
+def _describe_member(
     group: ConsumerGroup, member: ConsumerMember, topics: TopicMetadataCache
 ) -> ConsumerGroupDescribeResponse.Member:
     return ConsumerGroupDescribeResponse.Member(

@@ -83,14 +83,14 @@ class PatternSearches:
         texts = [] if group is None else list(group.pattern_subscribers)
         search = _Search(texts, list(self._topics.image.by_name), self._topics.offset)
 
-        def go_on(now_ms: int) -> CoordinatorResult[None]:
+        def search_next_slice(now_ms: int) -> CoordinatorResult[None]:
             if search.has_more():
-                self._timers.schedule(_key(group_id), 0, go_on)
+                self._timers.schedule(_key(group_id), 0, search_next_slice)
                 return NOTHING
             self._running.discard(group_id)
             return self._record(group_id, search, hidden, now_ms)
 
-        return go_on(now_ms)
+        return search_next_slice(now_ms)
 
     def _record(self, group_id: str, search: _Search, hidden: Hidden, now_ms: int) -> CoordinatorResult[None]:
         """Records what was found, and begins the next epoch of the group if that is something new."""

@@ -35,16 +35,16 @@ class ConsumerRequests:
         try:
             self._check(client, request)
         except ApiError as error:
-            return _refused(error)
+            return _error_response(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
             return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
 
-        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _refused)
+        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
         """Raises ApiError for a request that makes no sense, whatever its group is."""
-        mistake = _mistake(request, client.api_version)
+        mistake = _validation_error(request, client.api_version)
         if mistake is not None:
             raise ApiError(ErrorCode.INVALID_REQUEST, mistake)
         served = self._shards.settings.consumer_assignors
@@ -63,7 +63,7 @@ class ConsumerRequests:
         )
 
 
-def _mistake(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | None:
+def _validation_error(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | None:
     epoch = request.member_epoch
     needs_id = api_version >= MEMBER_ID_VERSION or epoch not in (JOINING_EPOCH, STATIC_LEAVING_EPOCH)
     given = {
@@ -90,5 +90,5 @@ def _mistake(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | 
     return None
 
 
-def _refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
+def _error_response(error: ApiError) -> ConsumerGroupHeartbeatResponse:
     return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message or error.code.message)

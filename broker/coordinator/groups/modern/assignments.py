@@ -32,7 +32,7 @@ def listed_as(kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]
     return [kind(topic_id=topic_id, partitions=sorted(partitions[topic_id])) for topic_id in sorted(partitions)]
 
 
-def united(parts: Iterable[Partitions]) -> Partitions:
+def union(parts: Iterable[Partitions]) -> Partitions:
     found: dict[Uuid, set[int]] = {}
     for part in parts:
         for topic_id, partitions in part.items():

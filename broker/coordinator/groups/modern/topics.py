@@ -61,7 +61,7 @@ class TopicMetadataCache:
         if known is None or known.topic is not topic:
             if len(self._metadata) > 2 * len(self.image.by_name):
                 self._metadata.clear()  # Most of these topics are deleted.
-            known = self._metadata[topic.name] = self._found_out(topic)
+            known = self._metadata[topic.name] = self._compute_metadata(topic)
         return known
 
     def hash_of(self, names: Iterable[str]) -> int:
@@ -70,7 +70,7 @@ class TopicMetadataCache:
         hashes = [self.metadata(by_name[name]).hash for name in sorted(names) if name in by_name]
         return _xxh3(b"".join(map(_INT64.pack, hashes))) if hashes else 0
 
-    def _found_out(self, topic: TopicImage) -> TopicMetadata:
+    def _compute_metadata(self, topic: TopicImage) -> TopicMetadata:
         brokers = self._image().cluster.brokers
         racks_of_brokers = {broker_id: broker.rack for broker_id, broker in brokers.items() if broker.rack is not None}
         racks = []

@@ -39,12 +39,12 @@ def assign(members: Sequence[Subscriber], assignable: Partitions) -> dict[str, P
     for member_ids, pool in pools.values():
         # Members with little from other topics come first, and so get the spare partitions.
         in_order = sorted(member_ids, key=lambda member_id: len(given[member_id]))
-        for member_id, partitions in _share_out(in_order, pool, before).items():
+        for member_id, partitions in _distribute(in_order, pool, before).items():
             given[member_id] += partitions
     return {member_id: _by_topic(partitions) for member_id, partitions in given.items()}
 
 
-def _share_out(
+def _distribute(
     member_ids: Sequence[str], pool: Sequence[_Partition], before: Mapping[str, Partitions]
 ) -> dict[str, set[_Partition]]:
     sharing = -(-len(member_ids) // len(pool))
@@ -59,15 +59,15 @@ def _share_out(
             if vacancies[partition] and len(given[member_id]) < quotas[member_id]:
                 given[member_id].add(partition)
                 vacancies[partition] -= 1
-    hungry = deque(member_id for member_id in member_ids if len(given[member_id]) < quotas[member_id])
+    below_quota = deque(member_id for member_id in member_ids if len(given[member_id]) < quotas[member_id])
     for partition in vacancies.elements():
         # A place stays vacant if all members with room have this partition already.
-        taker = next((member_id for member_id in hungry if partition not in given[member_id]), None)
-        if taker is not None:
-            given[taker].add(partition)
-            hungry.remove(taker)
-            if len(given[taker]) < quotas[taker]:
-                hungry.append(taker)
+        receiver = next((member_id for member_id in below_quota if partition not in given[member_id]), None)
+        if receiver is not None:
+            given[receiver].add(partition)
+            below_quota.remove(receiver)
+            if len(given[receiver]) < quotas[receiver]:
+                below_quota.append(receiver)
     return given
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from broker.coordinator.groups.group import GroupType, MemberIdentity
-from broker.coordinator.groups.modern.assignments import Partitions, united
+from broker.coordinator.groups.modern.assignments import Partitions, union
 from broker.coordinator.groups.modern.modern_group import ModernGroup
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.members import ShareMember
@@ -61,7 +61,7 @@ class ShareGroup(ModernGroup[ShareMember]):
     def covered(self) -> Partitions:
         """The partitions that the target assignment gives to at least one member."""
         if self._covered is None:
-            self._covered = united(self.target.values())
+            self._covered = union(self.target.values())
         return self._covered
 
     # ---- as any group

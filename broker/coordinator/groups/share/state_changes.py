@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias, TypeVar
 
-from broker.coordinator.groups.modern.assignments import Partitions, united, without
+from broker.coordinator.groups.modern.assignments import Partitions, union, without
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -85,7 +85,7 @@ def keys_of(group_id: str, partitions: Partitions) -> list[SharePartitionKey]:
 
 
 def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
-    return united({key.topic_id: frozenset((key.partition,))} for key in keys)
+    return union({key.topic_id: frozenset((key.partition,))} for key in keys)
 
 
 def _recorded(

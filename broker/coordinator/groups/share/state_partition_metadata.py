@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 from typing import NamedTuple
 
-from broker.coordinator.groups.modern.assignments import Partitions, united, without
+from broker.coordinator.groups.modern.assignments import Partitions, union, without
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from protocol.ids import Uuid
 
@@ -26,13 +26,13 @@ class StatePartitionMetadata(NamedTuple):
 
     def before_initializing(self, partitions: Partitions) -> StatePartitionMetadata:
         return StatePartitionMetadata(
-            united((self.initializing, partitions)), self.initialized, self.deleting.difference(partitions)
+            union((self.initializing, partitions)), self.initialized, self.deleting.difference(partitions)
         )
 
     def after_initializing(self, partitions: Partitions) -> StatePartitionMetadata:
         """Counts only partitions that are still expected: another coordinator may have deleted them meanwhile."""
         left = without(self.initializing, partitions)
-        return StatePartitionMetadata(left, united((self.initialized, without(self.initializing, left))), self.deleting)
+        return StatePartitionMetadata(left, union((self.initialized, without(self.initializing, left))), self.deleting)
 
     def before_deleting(self, topic_ids: Iterable[Uuid]) -> StatePartitionMetadata:
         deleting = self.deleting.union(topic_ids)

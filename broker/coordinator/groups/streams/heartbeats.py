@@ -87,7 +87,7 @@ class StreamsHeartbeats:
         if request.task_offsets is not None or request.task_end_offsets is not None:
             offsets = reports.reported_offsets(request, group.task_offsets.get(before.member_id, NO_OFFSETS))
             group.note_offsets(before.member_id, offsets)
-        step = _MemberUpdate(known_as, before, reports.updated(before, client, request))
+        step = _MemberUpdate(known_as, before, reports.update_member(before, client, request))
         member, delay = self._go_on(at, step, reported, new)
         if request.shutdown_application:
             _shut_down(group, member.member_id)

@@ -22,14 +22,14 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatReque
 
 def check_request(request: Request) -> None:
     """Refuses a request that makes no sense, whatever its group is."""
-    mistake = _mistake(request)
+    mistake = _validation_error(request)
     if mistake is not None:
         raise ApiError(ErrorCode.INVALID_REQUEST, mistake)
     if request.topology is not None:
         check_topology(request.topology)
 
 
-def _mistake(request: Request) -> str | None:
+def _validation_error(request: Request) -> str | None:
     if request.topology is not None and any(each.source_topic_regex for each in request.topology.subtopologies):
         return "Regular expressions for source topics are not supported yet."
     given = {
@@ -43,7 +43,7 @@ def _mistake(request: Request) -> str | None:
             return f"{name} can't be empty."
     epoch = request.member_epoch
     if epoch == JOINING_EPOCH:
-        return _mistake_in_join(request)
+        return _join_validation_error(request)
     if epoch < STATIC_LEAVING_EPOCH:
         return f"MemberEpoch is {epoch}, but must be greater than or equal to {STATIC_LEAVING_EPOCH}."
     if epoch == STATIC_LEAVING_EPOCH and request.instance_id is None:
@@ -53,7 +53,7 @@ def _mistake(request: Request) -> str | None:
     return None if request.topology is None else "Topology can only be provided when (re-)joining."
 
 
-def _mistake_in_join(request: Request) -> str | None:
+def _join_validation_error(request: Request) -> str | None:
     if request.rebalance_timeout_ms == -1:
         return "RebalanceTimeoutMs must be provided in first request."
     for name, tasks in _roles(request).items():
@@ -70,7 +70,7 @@ def _roles(request: Request) -> dict[str, list[Request.TaskIds] | None]:
     }
 
 
-def updated(member: StreamsMember, client: ClientInfo, request: Request) -> StreamsMember:
+def update_member(member: StreamsMember, client: ClientInfo, request: Request) -> StreamsMember:
     """Returns the member with the metadata of the request. Most requests have none."""
     endpoint = None if request.member_epoch == JOINING_EPOCH else member.endpoint
     if request.user_endpoint is not None:

@@ -22,16 +22,16 @@ class StreamsRequests:
 
     def heartbeat(self, client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> Answer[HeartbeatResult]:
         if not self._shards.is_active:
-            return _refused(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+            return _error_response(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
         try:
             check_request(request)
         except ApiError as error:
-            return _refused(error)
+            return _error_response(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
 
-        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _refused)
+        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _error_response)
 
     def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
@@ -42,5 +42,5 @@ class StreamsRequests:
         )
 
 
-def _refused(error: ApiError) -> HeartbeatResult:
+def _error_response(error: ApiError) -> HeartbeatResult:
     return HeartbeatResult(StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None))

@@ -94,11 +94,11 @@ def check_topology(topology: StreamsGroupHeartbeatRequest.Topology) -> None:
     if len({each.subtopology_id for each in topology.subtopologies}) < count:
         raise invalid("Two subtopologies have the same id.")
     for subtopology in topology.subtopologies:
-        for mistake in _mistakes(subtopology):
+        for mistake in _validation_errors(subtopology):
             raise invalid(mistake)
 
 
-def _mistakes(subtopology: StreamsGroupHeartbeatRequest.Subtopology) -> Iterator[str]:
+def _validation_errors(subtopology: StreamsGroupHeartbeatRequest.Subtopology) -> Iterator[str]:
     name = subtopology.subtopology_id
     for topic in subtopology.state_changelog_topics:
         if topic.partitions != UNDECIDED:

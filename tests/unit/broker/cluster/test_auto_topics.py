@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from broker.cluster import auto_topics
-from broker.cluster.auto_topics import OFFSETS_TOPIC, TOLD_AGAIN_S, TRANSACTIONS_TOPIC, WAIT_MAX_S, AutoTopics
+from broker.cluster.auto_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, WAIT_MAX_S, WARNING_INTERVAL_S, AutoTopics
 from broker.environment.environment import SystemClock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataProvenance
@@ -59,7 +59,7 @@ async def test_too_few_brokers_name_the_key(topic: str, key: str, caplog: pytest
 async def test_a_client_that_waits_for_a_topic_does_not_fill_the_log(caplog: pytest.LogCaptureFixture) -> None:
     config, clock = load_node_config().config, ManualClock()
     topics = AutoTopics(lambda: config, TooFewBrokers(), clock)
-    for _ in range(int(2 * TOLD_AGAIN_S)):
+    for _ in range(int(2 * WARNING_INTERVAL_S)):
         topics.create([OFFSETS_TOPIC])
         while topics._tasks:
             await asyncio.sleep(0)

@@ -55,7 +55,7 @@ async def test_creates_what_is_not_there(caplog: pytest.LogCaptureFixture) -> No
 
 
 async def test_waits_for_brokers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(initial_topics, "AGAIN_S", 0)
+    monkeypatch.setattr(initial_topics, "RETRY_S", 0)
     controller = Controller(brokers=1)
     topics = InitialTopics(controller, [FirstTopic("a", 1, 1, None), FirstTopic("b", 1, 3, None)])
     await topics.create()

@@ -28,7 +28,7 @@ class World:
 
 @pytest.fixture(autouse=True)
 def brisk(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(majority_monitor, "LOOK_S", 0.001)
+    monkeypatch.setattr(majority_monitor, "CHECK_INTERVAL_S", 0.001)
 
 
 @pytest.mark.parametrize(

@@ -290,22 +290,22 @@ def test_a_follower_that_was_put_out_is_not_waited_for() -> None:
 
 def test_since_when_followers_are_out_is_noted() -> None:
     made = partition()
-    made.note_who_is_out((), 0.0)
+    made.update_out_of_sync_times((), 0.0)
     made.propose_isr((1, 2))
     before = made.isr
     made.isr_committed((1, 2), 2)
-    made.note_who_is_out(before, 7.0)
+    made.update_out_of_sync_times(before, 7.0)
     assert (made.followers[3].out_since_s, made.followers[3].was_out_before) == (7.0, False)
-    made.note_who_is_out(made.isr, 9.0)
+    made.update_out_of_sync_times(made.isr, 9.0)
     assert made.followers[3].out_since_s == 7.0, "it has been out all the while"
 
     made = partition(isr=(1, 2))
-    made.note_who_is_out((), 3.0)  # Another broker has led until now.
+    made.update_out_of_sync_times((), 3.0)  # Another broker has led until now.
     assert (made.followers[3].out_since_s, made.followers[3].was_out_before) == (3.0, True)
     before = made.isr
     made.isr_committed((1, 2, 3), 2)
-    made.note_who_is_out(before, 5.0)
+    made.update_out_of_sync_times(before, 5.0)
     before = made.isr
     made.isr_committed((1, 2), 3)
-    made.note_who_is_out(before, 8.0)
+    made.update_out_of_sync_times(before, 8.0)
     assert (made.followers[3].out_since_s, made.followers[3].was_out_before) == (8.0, False)

@@ -144,12 +144,12 @@ async def test_a_log_without_room_is_created_once_there_is_some(
             full.setattr(DiskFiles, "make_dirs", has_no_room)
             for topic in ("t", "gone", "anew"):
                 await node.create_topic(topic)
-            await node.publisher.create_again()
+            await node.publisher.retry_creation()
             assert (await produce(client, "t", batch(b"x"))).error_code == ErrorCode.KAFKA_STORAGE_ERROR
         await node.delete_topic("gone")
         await node.delete_topic("anew")
         await node.create_topic("anew")
-        await node.publisher.create_again()
+        await node.publisher.retry_creation()
         assert names(tmp_path / "data-0") == {"t-0", "anew-0"}
         assert (await produce(client, "t", batch(b"x"))).error_code == ErrorCode.NONE
         assert (await produce(client, "anew", batch(b"x"))).error_code == ErrorCode.NONE
@@ -171,7 +171,7 @@ async def test_a_log_that_went_and_came_back_is_not_created_again(
                     topic_id=topic_id, partition_id=0, replicas=[replica], isr=[replica], leader=replica
                 )
             )
-        await node.publisher.create_again()
+        await node.publisher.retry_creation()
         for topic in ("t", "other"):
             assert (await produce(client, topic, batch(b"x"))).error_code == ErrorCode.NONE
 

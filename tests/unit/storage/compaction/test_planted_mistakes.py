@@ -27,7 +27,7 @@ Patch = pytest.MonkeyPatch
 
 _map_batch, _run, _clean = _Pass._map_batch, _Pass.run, _Pass._clean
 _finish, _write_bytes = CleanedSegment.finish, MemoryFiles.write_bytes
-_what_stays, _put, _new_batch = RecordFilter._what_stays, KeyMap._put, key_map._new_batch
+_filter_batch, _put, _new_batch = RecordFilter._filter_batch, KeyMap._put, key_map._new_batch
 
 
 def changed(patch: Patch, kind: type, change: Callable[[Any], None]) -> None:
@@ -75,13 +75,13 @@ def markers_are_compared_by_key(patch: Patch) -> None:
         return _map_batch(self, batch, transactions)
 
     def what_stays(self: RecordFilter, batch: RecordBatch) -> Buffer | None:
-        stays = _what_stays(self, batch)
+        stays = _filter_batch(self, batch)
         if batch.is_control and not self._keys.filter_records(batch, batch.payload(), self._rules).kept:
             return None
         return stays
 
     patch.setattr(_Pass, "_map_batch", map_batch)
-    patch.setattr(RecordFilter, "_what_stays", what_stays)
+    patch.setattr(RecordFilter, "_filter_batch", what_stays)
 
 
 def aborted_records_hide_committed_ones(patch: Patch) -> None:

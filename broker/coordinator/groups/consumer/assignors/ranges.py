@@ -20,7 +20,7 @@ class RangeAssignor:
 
     def assign(self, members: Mapping[str, MemberSubscription], topics: Mapping[Uuid, TopicMetadata]) -> Assignment:
         assignment: Assignment = {member_id: {} for member_id in members}
-        in_order = sorted(members.values(), key=_place)
+        in_order = sorted(members.values(), key=_sort_key)
         for topic, subscribers in subscribers_by_topic(in_order).items():
             partition_count = topics[topic].partition_count
             size, larger_ranges = divmod(partition_count, len(subscribers))
@@ -34,5 +34,5 @@ class RangeAssignor:
         return assignment
 
 
-def _place(member: MemberSubscription) -> tuple[bool, str]:
+def _sort_key(member: MemberSubscription) -> tuple[bool, str]:
     return (True, member.member_id) if member.instance_id is None else (False, member.instance_id)

@@ -46,24 +46,24 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
     """Takes partitions from members that have more than their share, and gives them and the free ones to the others."""
     waiting = [(topic, partition) for topic, partitions in free.items() for partition in sorted(partitions)]
     share, larger_shares = divmod(partition_count, len(assignment))
-    rooms: list[tuple[dict[Uuid, frozenset[int]], int]] = []
+    capacities: list[tuple[dict[Uuid, frozenset[int]], int]] = []
     for index, mine in enumerate(assignment.values()):
-        room = share + (larger_shares > 0)
+        capacity = share + (larger_shares > 0)
         for topic, partitions in list(mine.items()):
-            if len(partitions) > room:
+            if len(partitions) > capacity:
                 in_order = sorted(partitions)
-                waiting += [(topic, partition) for partition in in_order[room:]]
-                mine[topic] = frozenset(in_order[:room])
-                if not room:
+                waiting += [(topic, partition) for partition in in_order[capacity:]]
+                mine[topic] = frozenset(in_order[:capacity])
+                if not capacity:
                     del mine[topic]
-            room -= min(room, len(partitions))
-        if room and len(assignment) - index > larger_shares > 0:
-            room -= 1  # a later member may have the partitions for a larger share already
+            capacity -= min(capacity, len(partitions))
+        if capacity and len(assignment) - index > larger_shares > 0:
+            capacity -= 1  # a later member may have the partitions for a larger share already
         elif larger_shares:
             larger_shares -= 1
-        rooms.append((mine, room))
+        capacities.append((mine, capacity))
     start = 0
-    for mine, room in filter(itemgetter(1), rooms):
-        for topic, added in grouped(waiting[start : start + room], itemgetter(0)).items():
+    for mine, capacity in filter(itemgetter(1), capacities):
+        for topic, added in grouped(waiting[start : start + capacity], itemgetter(0)).items():
             mine[topic] = mine.get(topic, frozenset()).union(partition for _, partition in added)
-        start += room
+        start += capacity

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from broker.coordinator.runtime.shard import CoordinatorResult, TimedOperation, TimerKey
-from broker.coordinator.runtime.sweep import LOOKS_PER_SLICE, REMOVALS_PER_SLICE, Sweep
+from broker.coordinator.runtime.sweep import ENTRIES_PER_SLICE, REMOVALS_PER_SLICE, Sweep
 from protocol.coordinator.group import GroupMetadataKey
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
@@ -58,8 +58,8 @@ class Swept:
 
 
 def test_a_slice_looks_at_so_many_and_what_was_found_is_removed_at_once() -> None:
-    swept = Swept(2 * LOOKS_PER_SLICE + 5, over := {3, LOOKS_PER_SLICE, 2 * LOOKS_PER_SLICE + 1})
-    assert [swept.slice() for _ in range(2)] == [(LOOKS_PER_SLICE, [])] * 2
+    swept = Swept(2 * ENTRIES_PER_SLICE + 5, over := {3, ENTRIES_PER_SLICE, 2 * ENTRIES_PER_SLICE + 1})
+    assert [swept.slice() for _ in range(2)] == [(ENTRIES_PER_SLICE, [])] * 2
     assert not swept.ends
     assert swept.slice() == (5, sorted(over))
     assert swept.ends == [(ErrorCode.NONE, 3)]
@@ -77,7 +77,7 @@ def test_a_slice_removes_so_many() -> None:
 
 
 def test_what_is_not_over_any_more_stays() -> None:
-    swept = Swept(LOOKS_PER_SLICE + 1, {1, 2})
+    swept = Swept(ENTRIES_PER_SLICE + 1, {1, 2})
     swept.slice()
     swept.over.remove(1)
     assert swept.slice() == (1, [2])

@@ -10,8 +10,8 @@ from broker.coordinator.transactions.decisions import (
     Decision,
     abort_without_client,
     add_partitions,
-    begin_producer,
     end_transaction,
+    init_producer_id,
     verify_partitions,
 )
 from broker.coordinator.transactions.transaction import (
@@ -79,7 +79,7 @@ def begin(
     ids: object = next_id,
 ) -> Decision:
     who = None if expected is None else ProducerIdAndEpoch(*expected)
-    return begin_producer("x", present, who, 7_000, version, ids, NOW)  # type: ignore[arg-type]
+    return init_producer_id("x", present, who, 7_000, version, ids, NOW)  # type: ignore[arg-type]
 
 
 # ---- InitProducerId

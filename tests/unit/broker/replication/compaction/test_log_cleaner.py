@@ -145,7 +145,7 @@ async def test_a_quiet_topic_is_compacted_in_time(cleans: Cleaning, node: MiniNo
     await produce(client, "t", record(b"someone", b"personal data"))
     await produce(client, "t", record(b"someone", None))
     cleans.cleaner.start()
-    await until(lambda: cleans.cleaner.stats.last_look_ms)
+    await until(lambda: cleans.cleaner.stats.last_inspection_ms)
     log = replica_of(node, "t").log
     assert len(log.segments) == 1 and not cleans.compactors.jobs
     cleans.clock.ahead_s += 1.1 * HOUR_MS / 1000

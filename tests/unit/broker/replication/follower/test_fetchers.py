@@ -406,12 +406,12 @@ async def test_a_follower_goes_offline(cluster: MiniCluster) -> None:
 async def test_a_leader_is_sure_while_all_that_are_in_sync_fetch(brisk: MiniCluster) -> None:
     await brisk.create_topic("t")
     leader = brisk.replica(1, "t")
-    await until(leader.is_surely_leader, "both have fetched")
+    await until(leader.is_certainly_leader, "both have fetched")
     brisk.cut_off = {3}
-    await until(lambda: not leader.is_surely_leader(), "one of them may lead by now")
+    await until(lambda: not leader.is_certainly_leader(), "one of them may lead by now")
     await brisk.change("t", isr=[1, 2])
-    assert leader.is_surely_leader()
-    assert not brisk.replica(2, "t").is_surely_leader()
+    assert leader.is_certainly_leader()
+    assert not brisk.replica(2, "t").is_certainly_leader()
 
 
 async def test_a_leader_is_not_sure_of_whom_it_has_proposed(brisk: MiniCluster) -> None:
@@ -421,7 +421,7 @@ async def test_a_leader_is_not_sure_of_whom_it_has_proposed(brisk: MiniCluster) 
     leader = brisk.replica(1, "t")
     await until(lambda: leader.state.proposed_isr is not None, "one is caught up")
     brisk.cut_off = {2, 3}
-    await until(lambda: not leader.is_surely_leader(), "the other may lead by now")
+    await until(lambda: not leader.is_certainly_leader(), "the other may lead by now")
 
 
 async def test_a_leader_is_not_sure_while_others_are_eligible(brisk: MiniCluster) -> None:
@@ -430,9 +430,9 @@ async def test_a_leader_is_not_sure_while_others_are_eligible(brisk: MiniCluster
     leader = brisk.replica(1, "t")
     await brisk.change("t", isr=[1], eligible_leader_replicas=[2])
     assert leader.state.isr == (1,)
-    assert not leader.is_surely_leader()
+    assert not leader.is_certainly_leader()
     await brisk.change("t", eligible_leader_replicas=[])
-    assert leader.is_surely_leader()
+    assert leader.is_certainly_leader()
 
 
 async def test_more_fetchers_for_a_leader(cluster: MiniCluster) -> None:

@@ -80,7 +80,7 @@ class FakeReplica:
         return self.topic_id, self.topic_partition.partition
 
     @property
-    def told_log_start_offset(self) -> int:
+    def reported_log_start_offset(self) -> int:
         return self.log.log_start_offset if self.told_start is None else self.told_start
 
     @property
@@ -591,7 +591,7 @@ def test_what_lags_and_is_throttled_is_left_out_until_the_quota_has_room() -> No
     throttle.wait_s = 0.4
     assert forgotten(fetcher.next_fetch(0.0)) == {lagging.key}
     assert fetcher.next_due_s() == 0.4
-    assert not any(state.is_troubled for state in fetcher), "nothing is wrong with it"
+    assert not any(state.needs_recovery for state in fetcher), "nothing is wrong with it"
     take(fetcher, answer())
     throttle.wait_s = 5.0
     request = fetcher.next_fetch(0.4)

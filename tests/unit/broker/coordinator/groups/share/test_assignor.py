@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from broker.coordinator.groups.modern.assignments import Partitions, united
+from broker.coordinator.groups.modern.assignments import Partitions, union
 from broker.coordinator.groups.share.assignor import Subscriber, assign
 from protocol.ids import Uuid
 
@@ -55,7 +55,7 @@ def test_drawn_histories(is_alike: bool) -> None:
         }
         result = assigned(topics, counts, result)
         wanted = frozenset().union(*topics.values()) - {C}
-        assert united(result.values()) == {topic_id: frozenset(range(counts[topic_id])) for topic_id in wanted}
+        assert union(result.values()) == {topic_id: frozenset(range(counts[topic_id])) for topic_id in wanted}
         for member_id, part in result.items():
             assert part.keys() <= topics[member_id] and bool(part) == (topics[member_id] != {C})
         if is_alike:
