@@ -186,8 +186,8 @@ bridge: setup
 	$(BIN)/pytest -n 0 tests/bridge/bridges.py
 
 docs: setup
-	$(BIN)/python -m config.document
-	$(BIN)/python -m broker.api.document
+	$(BIN)/python -m tools.config_document
+	$(BIN)/python -m tools.acl_document
 	$(BIN)/python -m tests.conformance.differences
 	$(BIN)/python -m tests.kafka_suite.table
 	$(BIN)/python -m tests.conformance.table

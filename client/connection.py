@@ -21,10 +21,10 @@ from protocol.exchange import (
     OLDEST_API_VERSIONS,
     agreed_version,
     agreement,
-    answered,
     api_key,
+    decode_response,
     first_request,
-    framed,
+    frame_request,
     ranges_of,
     wants_oldest,
 )
@@ -178,7 +178,7 @@ class Connection:
     def receive(self, sent: InFlightRequest, until: float) -> Message:
         """Returns the answer to the last request. Raises OSError."""
         try:
-            return answered(*sent, self._frame(until))
+            return decode_response(*sent, self._frame(until))
         except DecodeError as error:
             raise ConnectionError(f"its answer cannot be read: {error}") from error
 
@@ -193,7 +193,7 @@ class Connection:
         self._last_correlation_id += 1
         sent = InFlightRequest(api_key(request), version, self._last_correlation_id)
         self._socket.settimeout(self._left(until))
-        self._socket.sendall(b"".join(framed(request, version, sent.correlation_id, self._client_id)))
+        self._socket.sendall(b"".join(frame_request(request, version, sent.correlation_id, self._client_id)))
         return sent
 
     def _frame(self, until: float) -> bytes:

@@ -69,7 +69,7 @@ def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
     return highest
 
 
-def framed(request: Message, version: int, correlation_id: int, client_id: str) -> list[Buffer]:
+def frame_request(request: Message, version: int, correlation_id: int, client_id: str) -> list[Buffer]:
     """The request with its size and header, in pieces that follow one another."""
     key = api_key(request)
     body = encode_parts(request, version)
@@ -81,7 +81,7 @@ def framed(request: Message, version: int, correlation_id: int, client_id: str) 
     return [_SIZE.pack(size) + head, *body]
 
 
-def answered(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
+def decode_response(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
     """The response in a frame without its size; DecodeError where it is none to this request."""
     if frame[:5] == _PLAIN_HEADER.pack(correlation_id, 0) and response_header_version(key, version) == 1:
         position = _PLAIN_HEADER.size  # As nearly always. A long frame would be copied only to read this.

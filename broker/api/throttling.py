@@ -24,13 +24,12 @@ from broker.metadata.encoded import EncodedResponse
 from broker.network.server.outcome import Parts
 from broker.security.quotas.client_quotas import Quota
 from broker.security.quotas.node_quotas import PERCENT, NodeQuotas
-from protocol.apis import response_class, response_header_version
+from protocol.apis import WRITE_TXN_MARKERS, response_class, response_header_version
 from protocol.schema import Message, encode
 
 T = TypeVar("T")
 
-_WRITE_TXN_MARKERS: Final = 27
-_EXEMPT: Final = {_WRITE_TXN_MARKERS, *(api.key for api in TABLE if api.served.broker is None)}
+_EXEMPT: Final = {WRITE_TXN_MARKERS, *(api.key for api in TABLE if api.served.broker is None)}
 _FIELD: Final = "throttle_time_ms"
 
 
@@ -84,47 +83,49 @@ class Charges:
         """How much a consumer may get at once. After more it would always have to pause, and never get anything."""
         return math.inf if self.is_exempt else self._quotas.fetch.most_at_once(*self.client)
 
-    def fetched(self, size_of_answer: Callable[[], int]) -> int:
+    def fetched(self, response_size: Callable[[], int]) -> int:
         """Charges a consumer for the bytes of its answer, unless it has to pause. Then it gets none now. Returns for
         how many milliseconds it has to."""
         quotas, self.is_charged = self._quotas, True
-        size = size_of_answer() if quotas.fetch.is_active else 0  # Telling it takes as long as encoding the answer.
+        size = response_size() if quotas.fetch.is_active else 0  # Telling it takes as long as encoding the answer.
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         bytes_ms = quotas.fetch.record(*self.client, size)
         if request_ms or bytes_ms:
             quotas.fetch.add(*self.client, -size)
-        return self._longer((quotas.fetch, bytes_ms), (quotas.request, request_ms))
+        return self._longest_throttle_ms((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
     def delivered(self, size: int) -> int:
         """Charges a member of a share group for records that it gets in any case. Returns for how many milliseconds it
         has to pause afterwards."""
         quotas, self.is_charged = self._quotas, True
         request_ms = quotas.request.record(*self.client, self.spent_percent)
-        return self._longer((quotas.fetch, quotas.fetch.record(*self.client, size)), (quotas.request, request_ms))
+        return self._longest_throttle_ms(
+            (quotas.fetch, quotas.fetch.record(*self.client, size)), (quotas.request, request_ms)
+        )
 
-    def answered(self, told_ms: int) -> int:
+    def answered(self, reported_ms: int) -> int:
         """Charges the client, unless that is done. Returns for how many milliseconds it has to pause. `told_ms` is what
         the response says already."""
         quotas = self._quotas
         if self.is_exempt:
             quotas.record_exempt(self.spent_percent)
-            return told_ms
+            return reported_ms
         if self.is_charged:
-            return told_ms
+            return reported_ms
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         if self.body_bytes:
-            return self._longer((quotas.produce, self._produced()), (quotas.request, request_ms))
-        return self._longer((quotas.mutations, told_ms), (quotas.request, request_ms))
+            return self._longest_throttle_ms((quotas.produce, self._charge_produce()), (quotas.request, request_ms))
+        return self._longest_throttle_ms((quotas.mutations, reported_ms), (quotas.request, request_ms))
 
     def unanswered(self) -> int:
         """Does what `answered` does for a Produce without an answer. Its time is exempt, and its bytes are not."""
         self._quotas.record_exempt(self.spent_percent)
-        return self._longer((self._quotas.produce, self._produced()))
+        return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
 
-    def _produced(self) -> int:
+    def _charge_produce(self) -> int:
         return self._quotas.produce.record(*self.client, self.body_bytes)
 
-    def _longer(self, *pauses: tuple[Quota, int]) -> int:
+    def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
         """Returns the longest pause, and counts it for the quota that it is due to."""
         quota, throttle_ms = max(pauses, key=lambda pause: pause[1])
         if throttle_ms:
@@ -153,7 +154,7 @@ class _Timed:
                 step = partial(coroutine.throw, error)
 
 
-def with_pause(
+def apply_throttle(
     response: Message | EncodedResponse | Parts, context: AnyContext, stats: RequestStats
 ) -> Message | EncodedResponse | Parts:
     """Charges the client for its request, and has its connection pause if it has to. Returns the response that says
@@ -167,10 +168,10 @@ def with_pause(
     stats.throttle(throttle_ms / 1000)
     if isinstance(response, list):
         # Of the answers that handlers write themselves, only that to a Produce lacks it. There it is the last field.
-        (answer,) = response
-        assert isinstance(answer, bytearray)
-        end = len(answer) - (response_header_version(context.api_key, context.api_version) >= 1)
-        answer[end - 4 : end] = throttle_ms.to_bytes(4, "big")
+        (result,) = response
+        assert isinstance(result, bytearray)
+        end = len(result) - (response_header_version(context.api_key, context.api_version) >= 1)
+        result[end - 4 : end] = throttle_ms.to_bytes(4, "big")
         return response
     if isinstance(response, EncodedResponse):
         if not _begins_with_throttle_time(context.api_key, context.api_version):

@@ -21,6 +21,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
 from client.credentials.outgoing import OPEN, Outgoing
+from protocol import apis
 from protocol.acls import ANONYMOUS
 from protocol.errors import ApiError, ErrorCode
 from protocol.schema import Message
@@ -31,7 +32,31 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-FORWARDABLE: Final = frozenset({19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 80, 81, 94})
+FORWARDABLE: Final = frozenset(
+    {
+        apis.CREATE_TOPICS,
+        apis.DELETE_TOPICS,
+        apis.CREATE_ACLS,
+        apis.DELETE_ACLS,
+        apis.ALTER_CONFIGS,
+        apis.CREATE_PARTITIONS,
+        apis.CREATE_DELEGATION_TOKEN,
+        apis.RENEW_DELEGATION_TOKEN,
+        apis.EXPIRE_DELEGATION_TOKEN,
+        apis.ELECT_LEADERS,
+        apis.INCREMENTAL_ALTER_CONFIGS,
+        apis.ALTER_PARTITION_REASSIGNMENTS,
+        apis.LIST_PARTITION_REASSIGNMENTS,
+        apis.ALTER_CLIENT_QUOTAS,
+        apis.ALTER_USER_SCRAM_CREDENTIALS,
+        apis.DESCRIBE_QUORUM,
+        apis.UPDATE_FEATURES,
+        apis.UNREGISTER_BROKER,
+        apis.ADD_RAFT_VOTER,
+        apis.REMOVE_RAFT_VOTER,
+        apis.UNREGISTER_CONTROLLER,
+    }
+)
 """The keys of APIs that clients ask brokers for and the controller answers."""
 
 LOOPBACK: Final = "127.0.0.1"

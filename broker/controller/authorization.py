@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from broker.metadata.image import MetadataImage
 from broker.metadata.image import ResourceType as ConfigType
 from broker.security.authorizer import Authorizer
-from broker.security.needs import REFUSALS, owner_of_config
 from broker.security.origin import Origin
+from broker.security.required_acls import REFUSALS, owner_of_config
 from protocol.acls import CLUSTER_NAME, Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID

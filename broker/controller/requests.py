@@ -15,9 +15,10 @@ from broker.controller.broker_monitor import BrokerMonitor, MonitoredConnection
 from broker.controller.controller import Controller
 from broker.controller.heartbeats import BrokerIncarnation
 from broker.environment.deferred import then
-from broker.security.needs import Need, check
 from broker.security.origin import Origin
 from broker.security.quotas.client_quotas import Charge, MutationQuota
+from broker.security.required_acls import RequiredAcl, check
+from protocol import apis
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.schema import Message
@@ -26,13 +27,13 @@ from raft.driver import RaftDriver
 if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
 
-ANSWERED_BY_RAFT: Final = frozenset({55, 80, 81})
+ANSWERED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, apis.REMOVE_RAFT_VOTER})
 """DescribeQuorum, AddRaftVoter and RemoveRaftVoter, which brokers forward."""
 
 
-CHANGES_OF_ACLS: Final = frozenset({30, 31})
+CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
 """CreateAcls and DeleteAcls, which nobody serves who has no authorizer."""
-_CHARGED: Final[dict[int | None, int]] = {19: 6, 20: 5, 37: 3}
+_CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
 """CreateTopics, DeleteTopics and CreatePartitions are charged for their partitions. Clients know from these versions on
 that they can be refused for it; before, they have to pause."""
 
@@ -45,7 +46,7 @@ class ControllerRequests:
         watch: BrokerMonitor,
         quota: MutationQuota,
         authorizer: Authorizer | None = None,
-        needs: Mapping[int, tuple[Need, ...]] | None = None,
+        needs: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
         """`needs` says, by API, what the sender of a whole request must be allowed to do."""
         self._authorizer = authorizer

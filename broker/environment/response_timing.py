@@ -26,12 +26,12 @@ class TimedConnection(Protocol):
     def is_open(self) -> bool: ...
 
     @property
-    def answers_gone(self) -> int:
+    def responses_sent(self) -> int:
         """How many answers have left the line."""
         ...
 
     @property
-    def answers_in_line(self) -> int: ...
+    def queued_responses(self) -> int: ...
 
     @property
     def unsent_bytes(self) -> int: ...
@@ -51,8 +51,8 @@ class ResponseSendTimer:
         self._stats = stats
         self._loop = loop
         if place is None:
-            in_line = sender.answers_in_line
-            place = sender.answers_gone + in_line if in_line else -1
+            in_line = sender.queued_responses
+            place = sender.responses_sent + in_line if in_line else -1
         self._place = place
         self._ready_s = loop.time()
         self._handed_s = -1.0
@@ -62,7 +62,7 @@ class ResponseSendTimer:
         sender, now_s = self._sender, self._loop.time()
         if not sender.is_open:
             return
-        if self._handed_s < 0 and sender.answers_gone > self._place:
+        if self._handed_s < 0 and sender.responses_sent > self._place:
             self._handed_s = now_s if self._place >= 0 else self._ready_s
             self._stats.response_queue.add(self._handed_s - self._ready_s)
         if self._handed_s >= 0 and not sender.unsent_bytes:

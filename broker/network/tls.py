@@ -21,7 +21,7 @@ from client.credentials.errors import AuthenticationError
 from client.credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
-UNSHAKEN_BYTES_MAX: Final = 256 * 1024
+HANDSHAKE_BYTES_MAX: Final = 256 * 1024
 """How much may come before the handshake has ended and is not read yet."""
 PIECE_BYTES: Final = 64 * 1024
 """So much is encrypted or decrypted at once. OpenSSL keeps buffers of this size for each connection that has needed
@@ -37,7 +37,7 @@ _HANDSHAKE: Final = 0x16
 _ALERT: Final = 0x15
 
 
-class Owner(Protocol):
+class TlsOwner(Protocol):
     """Who speaks over TLS: an asyncio.BufferedProtocol that wants to know when the handshake is done."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None: ...
@@ -77,7 +77,7 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def __init__(
         self,
-        owner: Owner,
+        owner: TlsOwner,
         context: ssl.SSLContext,
         *,
         server_name: str | None = None,
@@ -106,7 +106,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._raw = cast(asyncio.Transport, transport)
         self._owner.connection_made(cast(asyncio.BaseTransport, self))
         if not self._is_server:
-            self._shake()
+            self._step_handshake()
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return _RECEIVED
@@ -121,14 +121,14 @@ class TlsTransport(asyncio.BufferedProtocol):
                 self._fail("it speaks plain text to a listener of TLS" if self._is_server else "it does not speak TLS")
                 return
         self._incoming.write(_RECEIVED[:nbytes])
-        if self._incoming.pending > UNSHAKEN_BYTES_MAX:
+        if self._incoming.pending > HANDSHAKE_BYTES_MAX:
             self._fail("it sent too much before the TLS handshake was done")
             return
-        self._schedule(self._shake, self._has_begun)
+        self._schedule(self._step_handshake, self._has_begun)
 
     def eof_received(self) -> bool:
         if self._has_begun:
-            self._shake()  # What came right before the end may say why, and waits for its turn.
+            self._step_handshake()  # What came right before the end may say why, and waits for its turn.
         if not self._is_secured and self._has_bytes and self._failure is None:
             # Some clients do so when they do not trust the certificate, and say nothing of it.
             self._failure = AuthenticationError("it hung up during the TLS handshake")
@@ -146,7 +146,7 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     # The handshake.
 
-    def _shake(self) -> None:
+    def _step_handshake(self) -> None:
         if self._raw is None or self._is_secured or self._failure is not None:
             return
         try:
@@ -170,8 +170,8 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def _fail(self, reason: str) -> None:
         # Where a server does not accept our certificate, we hear of it only after the handshake.
-        is_unproven = not (self._is_secured and self._is_server)
-        self._failure = AuthenticationError(reason) if is_unproven else ConnectionError(reason)
+        is_unauthenticated = not (self._is_secured and self._is_server)
+        self._failure = AuthenticationError(reason) if is_unauthenticated else ConnectionError(reason)
         if self._raw is not None:
             self._flush()  # There may be an alert that tells the other side.
             self._raw.close()

@@ -46,7 +46,7 @@ from broker.node.node_logs import NodeLogs
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
 from broker.node.wait_reporter import A_LEADER, WaitReporter
-from broker.security.configured import new_authorizer
+from broker.security.authorizer_factory import new_authorizer
 from client.addresses import own_host_name
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig

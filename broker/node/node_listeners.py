@@ -30,7 +30,7 @@ from broker.network.sockets import (
     raise_descriptor_limit,
     start_listening,
 )
-from broker.security.incoming import OPEN, Incoming
+from broker.security.listener_security import OPEN, ListenerSecurity
 from client.credentials.errors import CredentialsError
 from config.checks import BUILT_IN
 from config.definition import as_int
@@ -44,7 +44,9 @@ OVERRIDES = "max.connections.per.ip.overrides"
 
 
 class NodeListeners:
-    def __init__(self, config: NodeConfig, security: Callable[[Endpoint], Incoming] = lambda endpoint: OPEN) -> None:
+    def __init__(
+        self, config: NodeConfig, security: Callable[[Endpoint], ListenerSecurity] = lambda endpoint: OPEN
+    ) -> None:
         """`security` tells what a listener demands of those who connect. It may raise CredentialsError."""
         self._config = config
         self._security = security

@@ -20,8 +20,8 @@ from broker.environment.environment import Environment, Executor
 from broker.environment.errors import StartupError
 from broker.environment.periodic import PeriodicJobs
 from broker.metadata.image import MetadataImage
-from broker.security import incoming
-from broker.security.incoming import Incoming
+from broker.security import listener_security
+from broker.security.listener_security import ListenerSecurity
 from client.credentials import outgoing
 from client.credentials.errors import CredentialsError
 from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
@@ -33,7 +33,7 @@ from config.node_config import NodeConfig
 from config.single_node import is_single_node
 
 if TYPE_CHECKING:
-    from broker.security.demands import SaslDemands
+    from broker.security.sasl_config import SaslListenerConfig
     from client.credentials.sasl_login import Login
     from client.credentials.stores import Stores
 
@@ -54,7 +54,7 @@ class _SecuredListener:
     def __init__(self, name: str, properties: dict[str, str]) -> None:
         self.name = name
         self.properties = properties
-        self.incoming: Incoming | None = None
+        self.incoming: ListenerSecurity | None = None
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
 
@@ -78,7 +78,7 @@ class _SecuredListener:
     @property
     def stores(self) -> Stores | None:
         """What is in the stores, if they have been read for those who connect here."""
-        terms = None if self.incoming is None else self.incoming.terms
+        terms = None if self.incoming is None else self.incoming.tls_state
         return None if terms is None else terms.stores
 
     def with_stores_of(self, config: NodeConfig) -> dict[str, str]:
@@ -120,7 +120,7 @@ class NodeSecurity:
             return
         secured.is_between_brokers = True
         with _about(secured.name):
-            secured.incoming.check(secured.incoming.terms, is_between_brokers=True)
+            secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
 
     def start(self) -> None:
         """Looks from now on whether the files change, and how long certificates are good for."""
@@ -139,26 +139,26 @@ class NodeSecurity:
         for task in self._renewals:
             task.cancel()
 
-    def incoming(self, endpoint: Endpoint) -> Incoming:
+    def incoming(self, endpoint: Endpoint) -> ListenerSecurity:
         """Returns what a listener demands. Raises CredentialsError, which names the listener."""
         if endpoint.security_protocol == PLAINTEXT:
-            return incoming.OPEN
+            return listener_security.OPEN
         secured = self._listener(endpoint.listener_name)
         if secured.incoming is None:
             with _about(secured.name):
                 protocol, sasl = endpoint.security_protocol, None
                 if protocol in OVER_SASL:
                     sasl = self._demands(secured)
-                secured.incoming = Incoming(protocol, secured.properties, self._read, sasl, self._now_ms)
+                secured.incoming = ListenerSecurity(protocol, secured.properties, self._read, sasl, self._now_ms)
         return secured.incoming
 
-    def _demands(self, secured: _SecuredListener) -> SaslDemands:
+    def _demands(self, secured: _SecuredListener) -> SaslListenerConfig:
         """Returns what a listener demands of logins. Raises CredentialsError."""
-        from broker.security.demands import SaslDemands, Surroundings  # an open node does without it
+        from broker.security.sasl_config import LoginContext, SaslListenerConfig  # an open node does without it
 
         clock, random, _, executor, *_ = self._environment
-        surroundings = Surroundings(clock, random, executor.lane("credentials"), self._image)
-        return SaslDemands(secured.name, secured.properties, self._read, surroundings)
+        surroundings = LoginContext(clock, random, executor.lane("credentials"), self._image)
+        return SaslListenerConfig(secured.name, secured.properties, self._read, surroundings)
 
     def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
         """Returns who this node is to the listeners of others. Raises CredentialsError."""
@@ -235,7 +235,7 @@ class NodeSecurity:
     def _warn_of_ends(self) -> None:
         now = datetime.fromtimestamp(self._environment.clock.wall_ms() / 1000, UTC)
         for secured in self._secured.values():
-            terms = None if secured.incoming is None else secured.incoming.terms
+            terms = None if secured.incoming is None else secured.incoming.tls_state
             if terms is not None and (end := terms.certificate.expires) < now + WARNED_BEFORE:
                 how = "has ended" if end < now else "ends"
                 _logger.warning("listener %s: its certificate %s on %s", secured.name, how, end.date())

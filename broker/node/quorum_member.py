@@ -144,7 +144,8 @@ class QuorumMember:
             )
             self._watch = BrokerMonitor(config.node_id, self.controller, config.inter_broker_listener_name, _accepts)
             needs = {
-                key: api.needs(ListenerKind.CONTROLLER).whole for key, api in served_on(ListenerKind.CONTROLLER).items()
+                key: api.required_acls(ListenerKind.CONTROLLER).whole
+                for key, api in served_on(ListenerKind.CONTROLLER).items()
             }
             self.requests = ControllerRequests(
                 self.controller, self.raft, self._watch, self.quotas.mutations, self.authorizer, needs

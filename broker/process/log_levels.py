@@ -9,7 +9,7 @@ from broker.environment.logs import LEVEL_VARIABLE, parse_levels
 from config.node_config import NodeConfig
 
 
-def wanted_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> dict[str, int]:
+def configured_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> dict[str, int]:
     """Returns the level of each subsystem. Raises ConfigError."""
     texts = [environ.get(LEVEL_VARIABLE, ""), *config.barnabas_log_level]
     if not any(each.startswith("barnabas.log.level=") for each in options.override):

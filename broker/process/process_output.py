@@ -19,12 +19,12 @@ def say(text: str) -> None:
     sys.stdout.flush()
 
 
-def numbered(node_id: int, line: str) -> str:
+def prefix_node_id(node_id: int, line: str) -> str:
     """A line about a node, with the node's number. An object stays an object."""
     return f'{{"node": {node_id}, {line[1:]}' if line.startswith('{"') else f"node {node_id}  {line}"
 
 
-class OwnLines:
+class SupervisorOutput:
     """The lines that this process writes for itself."""
 
     def __init__(self, *, as_json: bool = False) -> None:
@@ -37,4 +37,4 @@ class OwnLines:
         line = escape_lines(text)
         if self._formatter is not None:
             line = self._formatter.format(logging.LogRecord(__name__, level, __file__, 0, "%s", (text,), None))
-        say(f"{line if node_id is None else numbered(node_id, line)}\n")
+        say(f"{line if node_id is None else prefix_node_id(node_id, line)}\n")

@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     import asyncio
 
-ONE_WISH_S: Final = 1.0
-LOOK_AT_PARENT_S: Final = 1.0
+SAME_REQUEST_S: Final = 1.0
+PARENT_CHECK_INTERVAL_S: Final = 1.0
 PARENT: Final = "BARNABAS_PARENT"
 """The variable that tells a node under `--processes` the id of its parent."""
 
 
-class Wish(Enum):
+class SignalAction(Enum):
     STOP = auto()
     SAME = auto()
     """The signal belongs to a wish that was there before."""
@@ -32,7 +32,7 @@ class Wish(Enum):
     """The process is to leave at once, without a clean stop."""
 
 
-class StopWish:
+class ShutdownRequest:
     """Tells what the signals so far ask for."""
 
     def __init__(self, monotonic: Callable[[], float], *, never_hurries: bool = False) -> None:
@@ -40,13 +40,15 @@ class StopWish:
         self._never_hurries = never_hurries
         self._first_s: float | None = None
 
-    def add_signal(self) -> Wish:
+    def add_signal(self) -> SignalAction:
         """Takes one more signal, and returns what it asks for."""
         now_s = self._monotonic()
         if self._first_s is None:
             self._first_s = now_s
-            return Wish.STOP
-        return Wish.SAME if self._never_hurries or now_s - self._first_s <= ONE_WISH_S else Wish.HURRY
+            return SignalAction.STOP
+        return (
+            SignalAction.SAME if self._never_hurries or now_s - self._first_s <= SAME_REQUEST_S else SignalAction.HURRY
+        )
 
 
 def has_parent() -> bool:
@@ -59,7 +61,7 @@ def stop_with_parent(loop: asyncio.AbstractEventLoop, parent: int) -> None:
     if os.getppid() != parent:
         os.kill(os.getpid(), signal.SIGTERM)
     else:
-        loop.call_later(LOOK_AT_PARENT_S, stop_with_parent, loop, parent)
+        loop.call_later(PARENT_CHECK_INTERVAL_S, stop_with_parent, loop, parent)
 
 
 def stop_signals() -> list[signal.Signals]:

@@ -16,11 +16,11 @@ from protocol.messages.describe_acls import DescribeAclsRequest
 _TYPE, _NAME, _PATTERN, _PRINCIPAL, _HOST, _OPERATION, _PERMISSION = map(itemgetter, range(7))
 """The fields of an Acl: there may be a hundred thousand to look at."""
 
-LOOKED_AT_AT_ONCE: Final = 200
+ACLS_AT_ONCE: Final = 200
 FEW: Final = 5
 
 Entry: TypeAlias = tuple[Uuid, Acl]
-Asked: TypeAlias = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFilter
+FilterRequest: TypeAlias = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFilter
 
 
 class AclFilter(NamedTuple):
@@ -35,21 +35,21 @@ class AclFilter(NamedTuple):
     permission_type: int
 
     @classmethod
-    def of(cls, asked: Asked) -> AclFilter:
+    def of(cls, requested: FilterRequest) -> AclFilter:
         return cls(
-            asked.resource_type_filter,
-            asked.resource_name_filter,
-            asked.pattern_type_filter,
-            asked.principal_filter,
-            asked.host_filter,
-            asked.operation,
-            asked.permission_type,
+            requested.resource_type_filter,
+            requested.resource_name_filter,
+            requested.pattern_type_filter,
+            requested.principal_filter,
+            requested.host_filter,
+            requested.operation,
+            requested.permission_type,
         )
 
     def select(self, acls: Iterable[Entry]) -> list[Entry]:
         found = list(acls)
         if self.name is not None:
-            found = self._named(found, self.name)
+            found = self._filter_by_name(found, self.name)
         elif self.pattern_type not in (ANY, PatternType.MATCH):
             found = [item for item in found if _PATTERN(item[1]) == self.pattern_type]
         for field, wanted in (
@@ -63,7 +63,7 @@ class AclFilter(NamedTuple):
                 found = [item for item in found if field(item[1]) == wanted]
         return found
 
-    def _named(self, found: list[Entry], name: str) -> list[Entry]:
+    def _filter_by_name(self, found: list[Entry], name: str) -> list[Entry]:
         if self.pattern_type != PatternType.MATCH:
             found = [item for item in found if _NAME(item[1]) == name]
             if self.pattern_type == ANY:
@@ -104,14 +104,14 @@ class FilteredAcls:
                 self._by_principal = yield from self._by(_PRINCIPAL)
             return wanted.select(self._by_principal.get(wanted.principal, ()))
         found: list[Entry] = []
-        for some in portions(self._acls.items(), LOOKED_AT_AT_ONCE):
+        for some in portions(self._acls.items(), ACLS_AT_ONCE):
             found += wanted.select(some)
             yield
         return found
 
     def _by(self, field: Callable[[Acl], str]) -> Generator[None, None, dict[str, list[Entry]]]:
         found: dict[str, list[Entry]] = {}
-        for some in portions(self._acls.items(), LOOKED_AT_AT_ONCE):
+        for some in portions(self._acls.items(), ACLS_AT_ONCE):
             for item in some:
                 found.setdefault(field(item[1]), []).append(item)
             yield

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Set
 from typing import Final, NamedTuple, TypeVar
 
 from broker.metadata.image import Acl
-from broker.security.many_names import ACLS_A_NAME, Patterns, patterns_of
+from broker.security.bulk_authorization import ACLS_A_NAME, Patterns, patterns_of
 from broker.security.networks import Networks
 from protocol.acls import EVERYONE, WILDCARD, Operation, PatternType, Permission
 
@@ -28,21 +28,21 @@ _ALLOWED_BY: Final = {
 }
 """Who may read may also describe, and so on. That holds for ACLs that allow, and not for those that deny."""
 
-Asker = tuple[str, str]
+PrincipalAndHost = tuple[str, str]
 """A principal and a host, either of which may stand for all."""
-Rules = dict[Asker, tuple[Acl, ...]]
+Rules = dict[PrincipalAndHost, tuple[Acl, ...]]
 K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Verdict(NamedTuple):
+class AclDecision(NamedTuple):
     acl: Acl | None
     """The ACL that decides, if any does."""
     has_acls: bool
     """Whether there are ACLs about the resource at all, be it for others."""
 
 
-class _Kind:
+class _ResourceAcls:
     """The ACLs about resources of one type."""
 
     __slots__ = ("_longest_first", "by_principal", "lengths", "literal", "prefixed")
@@ -55,8 +55,8 @@ class _Kind:
         self._longest_first: list[int] = []
         self.by_principal: dict[str, dict[Acl, None]] = {}
 
-    def copy(self) -> _Kind:
-        copied = _Kind()
+    def copy(self) -> _ResourceAcls:
+        copied = _ResourceAcls()
         copied.literal, copied.prefixed = self.literal.copy(), self.prefixed.copy()
         copied.lengths, copied._longest_first = self.lengths.copy(), self._longest_first
         copied.by_principal = self.by_principal.copy()
@@ -87,7 +87,7 @@ class _Kind:
 
 class AclStore:
     def __init__(self) -> None:
-        self._kinds: dict[int, _Kind] = {}
+        self._kinds: dict[int, _ResourceAcls] = {}
         self._count = 0
         self._networks = Networks()
         self._own: set[int] | None = None
@@ -126,13 +126,13 @@ class AclStore:
     def add(self, acl: Acl) -> None:
         kind = self._kinds.get(acl.resource_type)
         if kind is None:
-            kind = self._kinds[acl.resource_type] = _Kind()
+            kind = self._kinds[acl.resource_type] = _ResourceAcls()
         names = kind.names(acl)
         if names is kind.prefixed and acl.resource_name not in names:
             kind.count_length(acl.resource_name, 1)
         rules = self._to_change(names, acl.resource_name)
-        asker = acl.principal, acl.host
-        rules[asker] = (*rules.get(asker, ()), acl)
+        identity = acl.principal, acl.host
+        rules[identity] = (*rules.get(identity, ()), acl)
         self._to_change(kind.by_principal, acl.principal)[acl] = None
         self._count += 1
         self._networks.count(acl.host, 1)
@@ -142,8 +142,8 @@ class AclStore:
         kind = self._kinds[acl.resource_type]
         names = kind.names(acl)
         rules = self._to_change(names, acl.resource_name)
-        asker = acl.principal, acl.host
-        left = list(rules[asker])
+        identity = acl.principal, acl.host
+        left = list(rules[identity])
         left.remove(acl)
         self._count -= 1
         self._networks.count(acl.host, -1)
@@ -153,9 +153,9 @@ class AclStore:
             if not of_principal:
                 del kind.by_principal[acl.principal]
         if left:
-            rules[asker] = tuple(left)
+            rules[identity] = tuple(left)
             return
-        del rules[asker]
+        del rules[identity]
         if rules:
             return
         del names[acl.resource_name]
@@ -166,12 +166,12 @@ class AclStore:
         """Returns what ACLs may call a host."""
         return address, WILDCARD, *self._networks.with_address(address)
 
-    def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> Verdict:
+    def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
         """Returns the ACL that decides whether the principal may do something to the resource of that name."""
         kind = self._kinds.get(resource_type)
         if kind is None:
             return _NOTHING
-        askers = [(who, where) for where in self._hosts(host) for who in (principal, EVERYONE)]
+        identities = [(who, where) for where in self._hosts(host) for who in (principal, EVERYONE)]
         allowing = _ALLOWED_BY.get(operation) or (operation, Operation.ALL)
         allowed: Acl | None = None
         has_acls = False
@@ -179,17 +179,17 @@ class AclStore:
             has_acls = True
             allowed_here: Acl | None = None
             denied: Acl | None = None
-            for asker in askers:
-                for acl in rules.get(asker, ()):
+            for identity in identities:
+                for acl in rules.get(identity, ()):
                     if acl.permission_type == Permission.ALLOW:
                         if acl.operation in allowing:
                             allowed_here = acl if allowed_here is None else max(acl, allowed_here, key=_order)
                     elif acl.operation in (operation, Operation.ALL):
                         denied = acl if denied is None else min(acl, denied, key=_order)
             if denied is not None:
-                return Verdict(denied, True)
+                return AclDecision(denied, True)
             allowed = allowed_here or allowed
-        return Verdict(allowed, has_acls)
+        return AclDecision(allowed, has_acls)
 
     def refused(
         self,
@@ -203,12 +203,12 @@ class AclStore:
     ) -> Set[str] | None:
         """Returns those of many names to which the principal may not do something, where `default` holds for names that
         no ACL is about. Returns None if it is no less work to ask for each."""
-        kind = self._kinds.get(resource_type, _Kind())
-        askers = dict.fromkeys((principal, EVERYONE))
-        if sum(len(kind.by_principal.get(each, ())) for each in askers) > len(names) * ACLS_A_NAME:
+        kind = self._kinds.get(resource_type, _ResourceAcls())
+        identities = dict.fromkeys((principal, EVERYONE))
+        if sum(len(kind.by_principal.get(each, ())) for each in identities) > len(names) * ACLS_A_NAME:
             return None
         hosts = self._hosts(host)
-        acls = [acl for each in askers for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
+        acls = [acl for each in identities for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
         allowing = _ALLOWED_BY.get(operation) or (operation, Operation.ALL)
         allowed = patterns_of(acls, allowing, Permission.ALLOW)
         denied = patterns_of(acls, (operation, Operation.ALL), Permission.DENY)
@@ -255,7 +255,7 @@ class AclStore:
         return False
 
 
-_NOTHING: Final = Verdict(None, False)
+_NOTHING: Final = AclDecision(None, False)
 
 
 def _order(acl: Acl) -> tuple[int, str, str]:

@@ -20,7 +20,7 @@ from broker.environment.time_slicing import portions, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import Acl, MetadataImage
 from broker.metadata.publishers import CHANGES_AT_ONCE, LoaderManifest, LongWork
-from broker.security.acl_store import AclStore, Verdict
+from broker.security.acl_store import AclDecision, AclStore
 from broker.security.origin import Origin
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import APIS
@@ -29,14 +29,14 @@ from protocol.ids import Uuid
 from protocol.java_address import java_address
 from protocol.operations import ALL_OPERATIONS, OPERATIONS
 
-audit_log = logging.getLogger("kafka.authorizer.logger")
+audit_logger = logging.getLogger("kafka.authorizer.logger")
 
 GRANTED_MAX: Final = 10_000
 FEW: Final = 50
 """So many names are asked for one by one."""
 LINES_AT_ONCE: Final = 100
 """How many refusals are written down in one turn of the loop. A request may have tens of thousands of topics."""
-UNWRITTEN_MAX: Final = 50_000
+UNLOGGED_MAX: Final = 50_000
 """How many refusals may wait to be written down."""
 
 ANY_NAME: Final = "hardcode"
@@ -73,7 +73,7 @@ class Authorizer:
 
         Without `log` a refusal is not written down, because nobody has asked for the resource by its name."""
         question = origin.principal, origin.client_host, operation, resource, name
-        if question in self._granted and not audit_log.isEnabledFor(logging.DEBUG):
+        if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):
             self.allowed += 1
             return True
         if origin.is_own:
@@ -89,15 +89,17 @@ class Authorizer:
             self.allowed += 1
         else:
             self.denied += 1
-        if (log or is_allowed) and audit_log.isEnabledFor(logging.DEBUG if is_allowed else logging.INFO):
-            text = _audited(origin, operation, resource, name, references, self._rule(verdict), is_allowed=is_allowed)
-            audit_log.log(logging.DEBUG if is_allowed else logging.INFO, "%s", text)
+        if (log or is_allowed) and audit_logger.isEnabledFor(logging.DEBUG if is_allowed else logging.INFO):
+            text = _audit_message(
+                origin, operation, resource, name, references, self._rule(verdict), is_allowed=is_allowed
+            )
+            audit_logger.log(logging.DEBUG if is_allowed else logging.INFO, "%s", text)
         return is_allowed
 
     def has_granted(self, principal: str, client_host: str, operation: Operation, topics: Iterable[str]) -> bool:
         """Whether `refused` would allow all of it without a look at the ACLs or a line in the log. Whoever relies on it
         calls `relied_on`."""
-        if audit_log.isEnabledFor(logging.DEBUG):
+        if audit_logger.isEnabledFor(logging.DEBUG):
             return False
         if principal in self._super_users:
             return True
@@ -112,13 +114,13 @@ class Authorizer:
     ) -> frozenset[str]:
         """Returns the names of those resources to which the sender may not do this."""
         counts = Counter(names)
-        if len(counts) > FEW and not audit_log.isEnabledFor(logging.DEBUG):
+        if len(counts) > FEW and not audit_logger.isEnabledFor(logging.DEBUG):
             refused = self._refused(origin, operation, resource, counts.keys())
             if refused is not None:
                 self.allowed += len(counts) - len(refused)
                 self.denied += len(refused)
-                if log and refused and audit_log.isEnabledFor(logging.INFO):
-                    self._write_down(origin, operation, resource, {name: counts[name] for name in refused})
+                if log and refused and audit_logger.isEnabledFor(logging.INFO):
+                    self._log_denials(origin, operation, resource, {name: counts[name] for name in refused})
                 return frozenset(refused)
         return frozenset(
             [
@@ -158,22 +160,22 @@ class Authorizer:
         host, default = java_address(origin.client_host), self._allows_without_acl
         return self._acls.refused(origin.principal, host, operation, resource, names, default=default)
 
-    def _write_down(
+    def _log_denials(
         self, origin: Origin, operation: Operation, resource: ResourceType, refused: Mapping[str, int]
     ) -> None:
         """Writes down many refusals, with how often each name was asked for: some in each turn of the loop. Where a
         client has so many that they pile up, their number has to do."""
-        if self._unwritten + len(refused) > UNWRITTEN_MAX:
-            asked = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"
-            audit_log.info("Principal = %s on %d resources of type %s", asked, len(refused), resource.name)
+        if self._unwritten + len(refused) > UNLOGGED_MAX:
+            requested = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"
+            audit_logger.info("Principal = %s on %d resources of type %s", requested, len(refused), resource.name)
             return
 
         async def write() -> None:
             for some in slices(list(refused.items()), LINES_AT_ONCE):
                 for name, references in some:
                     rule = self._rule(self._verdict(origin, operation, resource, name))
-                    text = _audited(origin, operation, resource, name, references, rule, is_allowed=False)
-                    audit_log.info("%s", text)
+                    text = _audit_message(origin, operation, resource, name, references, rule, is_allowed=False)
+                    audit_logger.info("%s", text)
                 self._unwritten -= len(some)
                 await asyncio.sleep(0)
 
@@ -186,7 +188,7 @@ class Authorizer:
         if not self._is_loaded:
             raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "The ACLs are not known yet.")
 
-    def _verdict(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> Verdict:
+    def _verdict(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> AclDecision:
         self._check_loaded()
         return self._acls.verdict(origin.principal, java_address(origin.client_host), operation, resource, name)
 
@@ -195,16 +197,16 @@ class Authorizer:
             self._granted.clear()
         self._granted.add(question)
 
-    def _is_allowed(self, verdict: Verdict) -> bool:
+    def _is_allowed(self, verdict: AclDecision) -> bool:
         if verdict.acl is not None:
             return verdict.acl.permission_type == Permission.ALLOW
         return self._allows_without_acl and not verdict.has_acls
 
-    def _rule(self, verdict: Verdict | None) -> str:
+    def _rule(self, verdict: AclDecision | None) -> str:
         if verdict is None:
             return "SuperUser"
         if verdict.acl is not None:
-            return f"MatchingAcl(acl={_described(verdict.acl)})"
+            return f"MatchingAcl(acl={_format_acl(verdict.acl)})"
         return "DefaultAllow" if self._is_allowed(verdict) else "DefaultDeny"
 
     # The ACLs.
@@ -247,7 +249,7 @@ def _change(acls: AclStore, before: Acl | None, acl: Acl | None) -> bool:
     return True
 
 
-def _audited(
+def _audit_message(
     origin: Origin,
     operation: Operation,
     resource: ResourceType,
@@ -265,7 +267,7 @@ def _audited(
     )
 
 
-def _described(acl: Acl) -> str:
+def _format_acl(acl: Acl) -> str:
     return (
         f"StandardAcl(resourceType={_name(ResourceType, acl.resource_type)}, resourceName={acl.resource_name}, "
         f"patternType={_name(PatternType, acl.pattern_type)}, principal={acl.principal}, host={acl.host}, "

@@ -17,16 +17,16 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeGuard
 
-from broker.security.mechanisms import Identity, InvalidToken, Undecided
+from broker.security.mechanisms import AuthenticationPendingError, Identity, InvalidTokenError
 from client.credentials.allowed_resources import check_url, reader
 from client.credentials.errors import CredentialsError
 from client.credentials.issuers import issuer_context
 
 if TYPE_CHECKING:
-    from broker.security.demands import Surroundings
+    from broker.security.sasl_config import LoginContext
     from client.credentials.sasl_properties import SaslProperties
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 Validate = Callable[[str], Identity]
 
@@ -52,36 +52,36 @@ FILE_S: Final = 1.0
 _NO_KEYS: Final = "the keys of bearer tokens cannot be read"
 
 
-def validator(sasl: SaslProperties, surroundings: Surroundings) -> Validate:
+def validator(sasl: SaslProperties, context: LoginContext) -> Validate:
     """Returns what checks the tokens of a listener. Raises CredentialsError."""
     handler = sasl.text(OAUTHBEARER, HANDLER)
     if handler is not None and handler != _UNSIGNED and handler not in _SIGNED:
         raise CredentialsError(f"{HANDLER} for OAUTHBEARER: Java classes are not loaded ({handler})")
     url = sasl.text(OAUTHBEARER, KEYS_URL)
     if handler == _UNSIGNED or (handler is None and url is None):
-        log.warning(
+        logger.warning(
             "listener %s: OAUTHBEARER accepts unsigned tokens, which is for tests; set %s to check signatures",
             sasl.listener_name,
             KEYS_URL,
         )
-        return UnsignedTokens(sasl, surroundings.clock.wall_ms)
+        return UnsignedTokens(sasl, context.clock.wall_ms)
     if url is None:
         raise CredentialsError(f"{KEYS_URL} is not set: without keys, no signature can be checked")
     wanted = sasl.text(OAUTHBEARER, VALIDATOR)
     if wanted is not None and wanted not in _VALIDATORS:
         raise CredentialsError(f"{VALIDATOR}: Java classes are not loaded ({wanted})")
-    return SignedTokens(sasl, url, surroundings)
+    return SignedTokens(sasl, url, context)
 
 
 class SignedTokens:
-    def __init__(self, sasl: SaslProperties, url: str, surroundings: Surroundings) -> None:
+    def __init__(self, sasl: SaslProperties, url: str, context: LoginContext) -> None:
         import jwt  # only who checks signatures needs it
 
-        from broker.security.signing_keys import Refreshing, SigningKeys
+        from broker.security.signing_keys import RefreshPolicy, SigningKeys
 
         self._jwt: Any = jwt
         check_url(KEYS_URL, url, sasl.properties)
-        self._wall_ms = surroundings.clock.wall_ms
+        self._wall_ms = context.clock.wall_ms
         self._audience = [each.strip() for each in (sasl.text(OAUTHBEARER, AUDIENCE) or "").split(",") if each.strip()]
         self._issuer = sasl.text(OAUTHBEARER, ISSUER)
         self._takes_any_audience = _is_true(sasl, ANY_AUDIENCE)
@@ -91,19 +91,19 @@ class SignedTokens:
         self._warn_of_what_is_missing(sasl)
         is_file = url.startswith("file:")
         refresh_s = sasl.number(OAUTHBEARER, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000) / 1000
-        refreshing = Refreshing(
+        refreshing = RefreshPolicy(
             min(refresh_s, FILE_S) if is_file else refresh_s,
             sasl.number(OAUTHBEARER, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100) / 1000,
             sasl.number(OAUTHBEARER, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000) / 1000,
             is_awaited=is_file,
         )
         fetch = reader(url, sasl.read, partial(issuer_context, sasl))
-        self.keys = SigningKeys(url, fetch, refreshing, surroundings.executor, surroundings.clock.monotonic)
+        self.keys = SigningKeys(url, fetch, refreshing, context.executor, context.clock.monotonic)
 
     def _warn_of_what_is_missing(self, sasl: SaslProperties) -> None:
         """Apache Kafka 4.4 does not start without these keys. Earlier releases did, and so did Barnabas."""
         if not self._audience and not self._takes_any_audience:
-            log.warning(
+            logger.warning(
                 "listener %s: %s is not set, so OAUTHBEARER refuses every token with an audience; set it to the "
                 "audience of this cluster, or set %s=true to accept tokens for any service of the issuer",
                 sasl.listener_name,
@@ -111,7 +111,7 @@ class SignedTokens:
                 ANY_AUDIENCE,
             )
         if self._issuer is None and not _is_true(sasl, ANY_ISSUER):
-            log.warning(
+            logger.warning(
                 "listener %s: %s is not set, so OAUTHBEARER does not check the issuer of a token; set it to the "
                 "issuer, or set %s=true to accept all issuers",
                 sasl.listener_name,
@@ -124,28 +124,28 @@ class SignedTokens:
         jwt = self._jwt
         outdated = self.keys.outdated()
         if outdated is not None:
-            raise Undecided(_NO_KEYS, outdated)
+            raise AuthenticationPendingError(_NO_KEYS, outdated)
         try:
             header = jwt.get_unverified_header(token)
             if "crit" in header:
-                raise InvalidToken("its header demands an extension that is not known here")
+                raise InvalidTokenError("its header demands an extension that is not known here")
             claims = self._signed_claims(token, header)
         except (jwt.PyJWTError, ValueError, TypeError, OverflowError, RecursionError) as error:
-            raise InvalidToken(f"{type(error).__name__}: {error}") from None
+            raise InvalidTokenError(f"{type(error).__name__}: {error}") from None
         if claims is None:
             again = self.keys.look_again()
             if again is not None or not self.keys.is_known:
-                raise Undecided(_NO_KEYS, again)
-            raise InvalidToken("no key of the issuer has signed it")
+                raise AuthenticationPendingError(_NO_KEYS, again)
+            raise InvalidTokenError("no key of the issuer has signed it")
         if not self._audience and not self._takes_any_audience and "aud" in claims:
-            raise InvalidToken(f"its audience is {str(claims['aud'])[:200]}, and {AUDIENCE} is not set")
+            raise InvalidTokenError(f"its audience is {str(claims['aud'])[:200]}, and {AUDIENCE} is not set")
         _check_scope(claims.get(self._scope_claim))
         return Identity(_name(claims, self._name_claim), self._expiry_ms(claims))
 
     def _signed_claims(self, token: str, header: dict[str, Any]) -> dict[str, Any] | None:
         """Returns what the token says; None if no key that is known has signed it."""
         jwt = self._jwt
-        for key in self.keys.fitting(header):
+        for key in self.keys.matching_keys(header):
             with suppress(jwt.InvalidSignatureError, jwt.InvalidKeyError):
                 claims: dict[str, Any] = jwt.decode(
                     token,
@@ -166,11 +166,11 @@ class SignedTokens:
     def _expiry_ms(self, claims: dict[str, Any]) -> int:
         now_s, expires, issued, begins = self._wall_ms() / 1000, claims["exp"], claims["iat"], claims.get("nbf", 0)
         if not (_is_number(expires) and _is_number(issued) and _is_number(begins)):
-            raise InvalidToken("its times are no numbers")
+            raise InvalidTokenError("its times are no numbers")
         if now_s - self._skew_s >= expires or expires < issued:
-            raise InvalidToken("it has expired")
+            raise InvalidTokenError("it has expired")
         if now_s + self._skew_s < begins:
-            raise InvalidToken("it is not valid yet")
+            raise InvalidTokenError("it is not valid yet")
         return int(expires * 1000)
 
 
@@ -199,16 +199,16 @@ class UnsignedTokens:
         name = _name(claims, self._name_claim)
         now_ms, expires, issued = self._wall_ms(), claims.get("exp"), claims.get("iat")
         if not _is_number(expires) or now_ms - self._skew_ms >= 1000 * expires:
-            raise InvalidToken("it has expired, or does not say when it does")
+            raise InvalidTokenError("it has expired, or does not say when it does")
         if issued is not None and (
             not _is_number(issued) or 1000 * issued > now_ms + self._skew_ms or issued >= expires
         ):
-            raise InvalidToken("it was issued later than now, or than its end")
+            raise InvalidTokenError("it was issued later than now, or than its end")
         scope = claims.get(self._scope_claim, [])
         has = scope.split() if isinstance(scope, str) else scope
         if not isinstance(has, list) or any(each not in has for each in self._required_scope):
-            needed = f"[{', '.join(self._required_scope)}]"
-            raise InvalidToken(f"its scope lacks some of {needed}", "insufficient_scope", needed)
+            required = f"[{', '.join(self._required_scope)}]"
+            raise InvalidTokenError(f"its scope lacks some of {required}", "insufficient_scope", required)
         return Identity(name, int(expires * 1000))
 
 
@@ -216,12 +216,12 @@ def _unsigned_claims(token: str) -> dict[str, Any]:
     parts = token.split(".")
     try:
         if len(parts) != 3 or parts[2]:
-            raise InvalidToken("it is no token without a signature")
+            raise InvalidTokenError("it is no token without a signature")
         header, claims = (json.loads(urlsafe_b64decode(part + "=" * (-len(part) % 4))) for part in parts[:2])
     except (binascii.Error, ValueError, RecursionError):
-        raise InvalidToken("it cannot be read") from None
+        raise InvalidTokenError("it cannot be read") from None
     if not isinstance(header, dict) or header.get("alg") != "none" or not isinstance(claims, dict):
-        raise InvalidToken("it is no token without a signature")
+        raise InvalidTokenError("it is no token without a signature")
     return claims
 
 
@@ -232,7 +232,7 @@ def _is_number(value: Any) -> TypeGuard[float]:
 def _name(claims: dict[str, Any], claim: str) -> str:
     name = claims.get(claim)
     if not isinstance(name, str) or not name.strip():
-        raise InvalidToken(f"its claim {claim} has no name")
+        raise InvalidTokenError(f"its claim {claim} has no name")
     return name.strip()
 
 
@@ -240,4 +240,4 @@ def _check_scope(scope: Any) -> None:
     scopes = [scope] if isinstance(scope, str) else scope if isinstance(scope, list) else []
     texts = [each.strip() for each in scopes if isinstance(each, str)]
     if len(texts) != len(scopes) or "" in texts or len(set(texts)) != len(texts):
-        raise InvalidToken("its scope is malformed")
+        raise InvalidTokenError("its scope is malformed")

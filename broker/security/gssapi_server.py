@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.security.kerberos_names import RULES, KerberosNames, NoName
-from broker.security.mechanisms import Identity, Refused
+from broker.security.kerberos_names import RULES, KerberosNames, NoMatchingRuleError
+from broker.security.mechanisms import CredentialsRejectedError, Identity
 from client.credentials.errors import CredentialsError
 from client.credentials.kerberos import NO_LAYER, keytab_of, library
 
@@ -54,19 +54,19 @@ class GssapiServer:
                 response = b""
             if not self._has_offered:
                 if response:
-                    raise Refused("the client went on before it was its turn")
+                    raise CredentialsRejectedError("the client went on before it was its turn")
                 self._has_offered = True
                 offer: bytes = self._context.wrap(NO_LAYER, False).message
                 return offer
             chosen = self._context.unwrap(response).message
         except self._gssapi.exceptions.GSSError as error:
-            raise Refused(f"its ticket is not accepted: {error}") from None
+            raise CredentialsRejectedError(f"its ticket is not accepted: {error}") from None
         if chosen[:1] != NO_LAYER[:1]:
-            raise Refused("the client wants a protection that was not offered")
+            raise CredentialsRejectedError("the client wants a protection that was not offered")
         principal = str(self._context.initiator_name)
         try:
             # Whoever the client asks to be in its last message: it is who its ticket is of.
             self.identity = Identity(self._names.name_of(principal))
-        except NoName as error:
-            raise Refused(str(error)) from None
+        except NoMatchingRuleError as error:
+            raise CredentialsRejectedError(str(error)) from None
         return b""

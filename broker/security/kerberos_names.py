@@ -23,7 +23,7 @@ _RULE: Final = re.compile(
 _PRINCIPAL: Final = re.compile(r"([^/@]*)(?:/([^/@]*))?@([^/@]*)")
 
 
-class NoName(Exception):
+class NoMatchingRuleError(Exception):
     """No rule has a user name for the principal."""
 
 
@@ -41,25 +41,25 @@ class KerberosNames:
     def __init__(self, rules: Sequence[str], realm: str) -> None:
         """`realm` is this node's own. Raises CredentialsError."""
         self._realm = realm
-        self._rules = [_parsed(rule) for rule in rules]
+        self._rules = [_parse_rule(rule) for rule in rules]
 
     def name_of(self, principal: str) -> str:
         """Raises NoName."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
-            raise NoName(f"{principal} is no Kerberos principal with a realm")
+            raise NoMatchingRuleError(f"{principal} is no Kerberos principal with a realm")
         parts = [found[3], found[1], *([] if found[2] is None else [found[2]])]
         for rule in self._rules:
-            name = (parts[1] if found[3] == self._realm else None) if rule is None else _applied(rule, parts)
+            name = (parts[1] if found[3] == self._realm else None) if rule is None else _apply_rule(rule, parts)
             if name is None:
                 continue
             if re.search("[/@]", name) or not name:
-                raise NoName(f"{RULES} make {name!r} of {principal}, which is no user name")
+                raise NoMatchingRuleError(f"{RULES} make {name!r} of {principal}, which is no user name")
             return name if rule is None else rule.change_case(name)
-        raise NoName(f"no rule of {RULES} fits {principal}")
+        raise NoMatchingRuleError(f"no rule of {RULES} fits {principal}")
 
 
-def _parsed(text: str) -> _Rule | None:
+def _parse_rule(text: str) -> _Rule | None:
     """Returns None for DEFAULT."""
     found = _RULE.fullmatch(text)
     if found is None:
@@ -80,7 +80,7 @@ def _parsed(text: str) -> _Rule | None:
         raise CredentialsError(f"{RULES}: {text} holds no pattern: {error}") from None
 
 
-def _applied(rule: _Rule, parts: Sequence[str]) -> str | None:
+def _apply_rule(rule: _Rule, parts: Sequence[str]) -> str | None:
     if rule.parts != len(parts) - 1:
         return None
     text = re.sub(r"\$(\d)", lambda found: parts[int(found[1])] if int(found[1]) < len(parts) else "", rule.text)

@@ -35,12 +35,12 @@ def parse_keys(data: bytes) -> list[SigningKey]:
     """Returns the keys of a set that can check signatures. Raises ValueError."""
     try:
         entries = json.loads(data)["keys"]
-        return [key for entry in entries if (key := _parsed(entry)) is not None]
+        return [key for entry in entries if (key := _parse_key(entry)) is not None]
     except (ValueError, KeyError, TypeError, RecursionError) as error:
         raise ValueError(f"it is no set of keys ({type(error).__name__})") from None
 
 
-def _parsed(entry: Any) -> SigningKey | None:
+def _parse_key(entry: Any) -> SigningKey | None:
     """Returns None for a key that is for something else, or cannot be read."""
     try:
         if entry.get("use") not in (None, "sig") or "verify" not in (entry.get("key_ops") or ["verify"]):
@@ -53,7 +53,7 @@ def _parsed(entry: Any) -> SigningKey | None:
     return SigningKey(entry["kty"], entry.get("kid"), entry.get("alg"), key)
 
 
-def fitting(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
+def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
     """Returns the keys that may have signed a token with that header. Where one side names no key, any may have."""
     algorithm, key_id = header.get("alg"), header.get("kid")
     return [

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
-from broker.security.mechanisms import BearerServer, Identity, Refused, SaslServer
+from broker.security.mechanisms import BearerServer, CredentialsRejectedError, Identity, SaslServer
 from protocol.errors import ErrorCode
 
 RENEWAL_PAUSE_S: Final = 1.0
@@ -47,7 +47,7 @@ class Mechanisms(Protocol):
         ...
 
 
-class Answer(NamedTuple):
+class SaslResponse(NamedTuple):
     token: bytes
     session: Session | None = None
     """Set once the client has logged in."""
@@ -55,24 +55,24 @@ class Answer(NamedTuple):
     """What the client is told of the session's end; 0 if there is none."""
 
 
-class LoginFailed(Exception):
-    """The client is not let in. `told` is what it may know; the exception's own text is for the log."""
+class LoginFailedError(Exception):
+    """The client is not let in. `client_message` is what it may know; the exception's own text is for the log."""
 
-    def __init__(self, reason: str, told: str) -> None:
+    def __init__(self, reason: str, client_message: str) -> None:
         super().__init__(reason)
-        self.told = told
+        self.client_message = client_message
 
 
 class Login:
     def __init__(
         self,
-        demands: Mechanisms,
+        config: Mechanisms,
         monotonic: Callable[[], float],
         wall_ms: Callable[[], int],
         before: Session | None = None,
     ) -> None:
         """`before` is the session that is to be renewed."""
-        self._demands = demands
+        self._config = config
         self._monotonic = monotonic
         self._wall_ms = wall_ms
         self.before = before
@@ -82,7 +82,7 @@ class Login:
         """Whether the next frame is a bare token and no request."""
 
     @property
-    def has_shaken(self) -> bool:
+    def has_handshake(self) -> bool:
         return self._mechanism is not None
 
     @property
@@ -95,39 +95,41 @@ class Login:
         """Takes the mechanism that the client has chosen."""
         if self._mechanism is not None:
             return ErrorCode.ILLEGAL_SASL_STATE
-        if mechanism not in self._demands.mechanisms:
+        if mechanism not in self._config.mechanisms:
             return ErrorCode.UNSUPPORTED_SASL_MECHANISM
         self._mechanism = mechanism
         self.takes_tokens = version == 0
         if self.before is None or self.before.mechanism == mechanism:
-            self._server = self._demands.server(mechanism)
+            self._server = self._config.server(mechanism)
         return ErrorCode.NONE
 
-    def authenticate(self, token: bytes) -> Answer:
-        """Takes the client's next token. Raises LoginFailed, or Undecided if the same is to be given again."""
+    def authenticate(self, token: bytes) -> SaslResponse:
+        """Takes the client's next token. Raises LoginFailedError, or Undecided if the same is to be given again."""
         mechanism, server, before = self._mechanism, self._server, self.before
         assert mechanism is not None
         if server is None:
             assert before is not None
-            raise _failed(f"a login by {before.mechanism} cannot be renewed by {mechanism}")
+            raise _failure(f"a login by {before.mechanism} cannot be renewed by {mechanism}")
         try:
-            answer = server.evaluate(token)
-        except Refused as refusal:
+            response = server.evaluate(token)
+        except CredentialsRejectedError as refusal:
             what = "authentication" if before is None else "re-authentication"
-            told = f"Authentication failed during {what} due to invalid credentials with SASL mechanism {mechanism}"
-            raise LoginFailed(f"{mechanism}: {refusal}", refusal.told or told) from None
+            client_message = (
+                f"Authentication failed during {what} due to invalid credentials with SASL mechanism {mechanism}"
+            )
+            raise LoginFailedError(f"{mechanism}: {refusal}", refusal.client_message or client_message) from None
         if server.identity is None:
-            return Answer(answer)
+            return SaslResponse(response)
         session, lifetime_ms = self._session(mechanism, server.identity)
         if before is not None and before.principal != session.principal:
-            raise _failed(f"a login of {before.principal} cannot be renewed by {session.principal}")
-        return Answer(answer, session, lifetime_ms)
+            raise _failure(f"a login of {before.principal} cannot be renewed by {session.principal}")
+        return SaslResponse(response, session, lifetime_ms)
 
     def _session(self, mechanism: str, identity: Identity) -> tuple[Session, int]:
         ends = []
         if identity.expires_ms is not None:
             ends.append(max(0, identity.expires_ms - self._wall_ms()))
-        max_ms = self._demands.max_session_ms(mechanism)
+        max_ms = self._config.max_session_ms(mechanism)
         if max_ms > 0:
             ends.append(max_ms)
         now_s, lifetime_ms = self._monotonic(), min(ends, default=0)
@@ -136,5 +138,5 @@ class Login:
         return Session(mechanism, principal, now_s, ends_s, is_renewed, identity.is_token), lifetime_ms
 
 
-def _failed(reason: str) -> LoginFailed:
-    return LoginFailed(reason, reason)
+def _failure(reason: str) -> LoginFailedError:
+    return LoginFailedError(reason, reason)

@@ -20,18 +20,18 @@ from protocol.sasl.plain import decode_plain
 from protocol.sasl.scram import ClientFirst, ScramMechanism
 
 
-class Refused(Exception):
-    """The client is not who it says.
+class CredentialsRejectedError(Exception):
+    """The client's credentials are wrong.
 
-    `told` is for the client, None where it is told no more than that its credentials are invalid; the exception's own
-    text is for the log. Neither holds a secret."""
+    `client_message` is sent to the client; with None it learns only that its credentials are invalid. The exception's
+    own text is for the log. Neither contains a secret."""
 
-    def __init__(self, reason: str, told: str | None = None) -> None:
+    def __init__(self, reason: str, client_message: str | None = None) -> None:
         super().__init__(reason)
-        self.told = told
+        self.client_message = client_message
 
 
-class Undecided(Exception):
+class AuthenticationPendingError(Exception):
     """Whether the client is who it says cannot be told yet.
 
     It can be tried once more when `ready` is done. Where that is None it cannot be told at all: the client is not
@@ -73,18 +73,18 @@ class PlainServer:
         try:
             message = decode_plain(response)
         except DecodeError as error:
-            raise Refused(str(error), f"Invalid SASL/PLAIN response: {error}") from None
+            raise CredentialsRejectedError(str(error), f"Invalid SASL/PLAIN response: {error}") from None
         if not message.name:
-            raise Refused("no user name", "Authentication failed: username not specified")
+            raise CredentialsRejectedError("no user name", "Authentication failed: username not specified")
         if not message.password:
-            raise Refused("no password", "Authentication failed: password not specified")
+            raise CredentialsRejectedError("no password", "Authentication failed: password not specified")
         expected, shown = self._passwords.get(message.name), _digest(message.password)
         readings = expected or "", as_java_reads(expected or "")
         is_right = any(hmac.compare_digest(shown, _digest(each)) for each in readings)
         if expected is None or not is_right:
-            raise Refused(f"user {message.name}: unknown, or a wrong password", _WRONG)
+            raise CredentialsRejectedError(f"user {message.name}: unknown, or a wrong password", _WRONG)
         if message.authorization_id not in ("", message.name):
-            raise Refused(f"user {message.name} asks to be {message.authorization_id}", _OTHER_ID)
+            raise CredentialsRejectedError(f"user {message.name} asks to be {message.authorization_id}", _OTHER_ID)
         self.identity = Identity(message.name)
         return b""
 
@@ -141,7 +141,7 @@ class ScramServer:
 
     def evaluate(self, response: bytes) -> bytes:
         if self._is_over:
-            raise Refused("the client went on after the end")
+            raise CredentialsRejectedError("the client went on after the end")
         try:
             if self._first is None:
                 return self._begin(scram.read_client_first(response))
@@ -149,29 +149,29 @@ class ScramServer:
             return self._check(scram.read_client_final(response), *self._first)
         except DecodeError as error:
             self._is_over = True
-            raise Refused(str(error)) from None
+            raise CredentialsRejectedError(str(error)) from None
 
     def _begin(self, first: ClientFirst) -> bytes:
         if first.authorization_id not in ("", first.name):
             self._is_over = True
-            raise Refused(f"user {first.name} asks to be {first.authorization_id}", _OTHER_ID)
+            raise CredentialsRejectedError(f"user {first.name} asks to be {first.authorization_id}", _OTHER_ID)
         secret = self._find(self._mechanism, first.name, first.is_token)
-        answer = scram.server_first(first.nonce + self._nonce, secret.salt, secret.iterations)
-        self._first = first, answer, secret
-        return answer.encode()
+        response = scram.server_first(first.nonce + self._nonce, secret.salt, secret.iterations)
+        self._first = first, response, secret
+        return response.encode()
 
-    def _check(self, final: scram.ClientFinal, first: ClientFirst, answer: str, secret: ScramSecret) -> bytes:
-        signed = scram.auth_message(first.bare, answer, final.without_proof)
+    def _check(self, final: scram.ClientFinal, first: ClientFirst, response: str, secret: ScramSecret) -> bytes:
+        signed = scram.auth_message(first.bare, response, final.without_proof)
         is_right = scram.is_proof_of(self._mechanism, secret.stored_key, signed, final.proof)
         nonce = first.nonce + self._nonce
         # librdkafka before 2.6.1 repeats its own part. Kafka 3 takes that, and Kafka 4 does not.
         if final.nonce not in (nonce, first.nonce + nonce):
-            raise Refused(f"user {first.name}: the nonce is not that of this exchange")
+            raise CredentialsRejectedError(f"user {first.name}: the nonce is not that of this exchange")
         if final.header != first.header:
-            raise Refused(f"user {first.name}: the header is not that of the first message")
+            raise CredentialsRejectedError(f"user {first.name}: the header is not that of the first message")
         if secret.identity is None or not is_right:
             what = "delegation token" if first.is_token else "user"
-            raise Refused(f"{what} {first.name}: unknown, or a wrong password")
+            raise CredentialsRejectedError(f"{what} {first.name}: unknown, or a wrong password")
         self.identity = secret.identity
         return scram.server_final(scram.server_signature(self._mechanism, secret.server_key, signed))
 
@@ -179,7 +179,7 @@ class ScramServer:
 # ---- OAUTHBEARER
 
 
-class InvalidToken(Exception):
+class InvalidTokenError(Exception):
     """A bearer token is refused. `status` and `scope` are for the client (RFC 7628, 3.2.2)."""
 
     def __init__(self, reason: str, status: str = "invalid_token", scope: str | None = None) -> None:
@@ -192,7 +192,7 @@ class BearerServer:
     def __init__(self, validate: Callable[[str], Identity]) -> None:
         """`validate` says whose the token is, or raises InvalidToken or Undecided."""
         self._validate = validate
-        self.refused: Refused | None = None
+        self.refused: CredentialsRejectedError | None = None
         self.identity: Identity | None = None
 
     def evaluate(self, response: bytes) -> bytes:
@@ -201,17 +201,17 @@ class BearerServer:
         try:
             message = decode_bearer(response)
         except DecodeError as error:
-            raise Refused(str(error)) from None
+            raise CredentialsRejectedError(str(error)) from None
         try:
             identity = self._validate(message.token)
-        except InvalidToken as error:
+        except InvalidTokenError as error:
             # The client reads why, answers with one byte, and is then refused.
             scope = "" if error.scope is None else f', "scope":"{error.scope}"'
-            told = f'{{"status":"{error.status}"{scope}}}'
-            self.refused = Refused(f"the token is refused: {error}", told)
-            return told.encode()
+            client_message = f'{{"status":"{error.status}"{scope}}}'
+            self.refused = CredentialsRejectedError(f"the token is refused: {error}", client_message)
+            return client_message.encode()
         if message.authorization_id not in ("", identity.name):
-            raise Refused(
+            raise CredentialsRejectedError(
                 f"user {identity.name} asks to be {message.authorization_id}",
                 "Authentication failed: Client requested an authorization id that is different from the token's "
                 "principal name",

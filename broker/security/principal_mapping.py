@@ -37,7 +37,7 @@ class PrincipalMapper:
         """Raises MappingError."""
         self._text = rules
         texts = [match.group(1) for match in _SPLITTER.finditer(rules.strip())]
-        self._rules = [rule for rule in map(_parsed, texts) if rule is not None]
+        self._rules = [rule for rule in map(_parse_rules, texts) if rule is not None]
 
     def name_of(self, distinguished_name: str) -> str:
         """Returns the user's name. Raises MappingError if no rule fits."""
@@ -46,12 +46,15 @@ class PrincipalMapper:
                 return distinguished_name
             if rule.pattern.fullmatch(distinguished_name):
                 groups = rule.pattern.groups
-                name = rule.pattern.sub(lambda match: _filled(rule.replacement, match, groups), distinguished_name)  # noqa: B023
+                name = rule.pattern.sub(
+                    lambda match: _expand_replacement(rule.replacement, match, groups),  # noqa: B023
+                    distinguished_name,
+                )
                 return rule.change_case(name)
         raise MappingError(f"no rule of ssl.principal.mapping.rules fits {distinguished_name}")
 
 
-def _parsed(text: str) -> _Rule | None:
+def _parse_rules(text: str) -> _Rule | None:
     match = _PARSER.match(text)
     if match is None or match.end() != len(text):
         raise MappingError(f"ssl.principal.mapping.rules: {text} is no rule")
@@ -61,17 +64,17 @@ def _parsed(text: str) -> _Rule | None:
         return None
     changes: dict[str, Callable[[str], str]] = {"L": str.lower, "U": str.upper, "": str}
     try:
-        return _Rule(re.compile(_translated(match.group(2))), match.group(4), changes[match.group(6)])
+        return _Rule(re.compile(_translate_pattern(match.group(2))), match.group(4), changes[match.group(6)])
     except re.error as error:
         raise MappingError(f"ssl.principal.mapping.rules: {match.group(2)} is no pattern: {error}") from None
 
 
-def _translated(pattern: str) -> str:
+def _translate_pattern(pattern: str) -> str:
     """Returns a Java pattern as Python writes it. They differ in the names of groups."""
     return re.sub(r"\(\?<(?=[A-Za-z])", "(?P<", pattern)
 
 
-def _filled(replacement: str, match: re.Match[str], groups: int) -> str:
+def _expand_replacement(replacement: str, match: re.Match[str], groups: int) -> str:
     """Returns a replacement with what was matched in place of $1 or ${name}.
 
     A number that no group has stays as it is written."""

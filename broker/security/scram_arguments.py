@@ -23,7 +23,7 @@ class ScramArgumentError(Exception):
     """The text does not describe a user."""
 
 
-def credential_record(text: str, drawn: bytes) -> UserScramCredentialRecord:
+def credential_record(text: str, random_bytes: bytes) -> UserScramCredentialRecord:
     """`drawn` is random, for a salt if none is given. Raises ScramArgumentError."""
     name, equals, rest = text.strip().partition("=")
     mechanism = MECHANISMS.get(name)
@@ -35,7 +35,7 @@ def credential_record(text: str, drawn: bytes) -> UserScramCredentialRecord:
     if not values.get("name"):
         raise ScramArgumentError("the user's name is missing: name=...")
     iterations = _iterations(values.get("iterations", str(MIN_ITERATIONS)))
-    salt = _decoded("salt", values["salt"]) if "salt" in values else as_text(drawn).encode()
+    salt = _decode_base64("salt", values["salt"]) if "salt" in values else as_text(random_bytes).encode()
     if "password" in values:
         salted = salted_password(mechanism, values["password"], salt, iterations)
     elif "saltedpassword" not in values:
@@ -43,7 +43,7 @@ def credential_record(text: str, drawn: bytes) -> UserScramCredentialRecord:
     elif "salt" not in values:
         raise ScramArgumentError("saltedpassword needs the salt that it was made with: salt=...")
     else:
-        salted = _decoded("saltedpassword", values["saltedpassword"])
+        salted = _decode_base64("saltedpassword", values["saltedpassword"])
     if hmac.compare_digest(salted, salted_password(mechanism, "", salt, iterations)):
         raise ScramArgumentError("the password is empty")
     keys = keys_of(mechanism, salted)
@@ -77,7 +77,7 @@ def _iterations(text: str) -> int:
     return int(text)
 
 
-def _decoded(key: str, text: str) -> bytes:
+def _decode_base64(key: str, text: str) -> bytes:
     try:
         decoded = b64decode(text, validate=True)
     except ValueError:

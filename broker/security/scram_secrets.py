@@ -37,11 +37,11 @@ class ScramSecrets:
 
     def find(self, mechanism: ScramMechanism, name: str, is_token: bool) -> ScramSecret:
         if is_token:
-            return self._token(mechanism, name) or self._nobody(mechanism, name)
+            return self._token(mechanism, name) or self._decoy_secret(mechanism, name)
         credential = self._image().scram.credentials.get((mechanism.type, name))
-        return self._nobody(mechanism, name) if credential is None else ScramSecret(Identity(name), *credential)
+        return self._decoy_secret(mechanism, name) if credential is None else ScramSecret(Identity(name), *credential)
 
-    def _nobody(self, mechanism: ScramMechanism, name: str) -> ScramSecret:
+    def _decoy_secret(self, mechanism: ScramMechanism, name: str) -> ScramSecret:
         scram = self._image().scram
         if self._first is None or self._first[0] is not scram:
             # All nodes have this one, and it seldom changes.

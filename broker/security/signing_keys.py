@@ -13,19 +13,19 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from broker.security.key_set import SigningKey, fitting, parse_keys
+from broker.security.key_set import SigningKey, matching_keys, parse_keys
 from client.credentials.errors import CredentialsError
 
 if TYPE_CHECKING:
     from broker.environment.environment import Executor
     from client.credentials.allowed_resources import Fetch
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 COOL_DOWN_S: Final = 10.0
 
 
-class Refreshing(NamedTuple):
+class RefreshPolicy(NamedTuple):
     """How often the set is read, in seconds."""
 
     interval_s: float = 3600.0
@@ -37,10 +37,10 @@ class Refreshing(NamedTuple):
 
 class SigningKeys:
     def __init__(
-        self, place: str, fetch: Fetch, refreshing: Refreshing, executor: Executor, monotonic: Callable[[], float]
+        self, location: str, fetch: Fetch, refreshing: RefreshPolicy, executor: Executor, monotonic: Callable[[], float]
     ) -> None:
-        """`place` is for the log."""
-        self._place = place
+        """`location` is for the log."""
+        self._location = location
         self._fetch = fetch
         self._refreshing = refreshing
         self._executor = executor
@@ -61,13 +61,13 @@ class SigningKeys:
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None
 
-    def fitting(self, header: Mapping[str, Any]) -> list[SigningKey]:
+    def matching_keys(self, header: Mapping[str, Any]) -> list[SigningKey]:
         """Returns the known keys that may have signed a token with that header. Old ones are read anew meanwhile."""
         if self._keys is None:
             return []
         if self._monotonic() >= self._next_s:
             self._refresh()
-        return fitting(self._keys, header)
+        return matching_keys(self._keys, header)
 
     def look_again(self) -> asyncio.Future[None] | None:
         """Returns what is done when the set has been read once more; None if that was done a moment ago."""
@@ -88,10 +88,10 @@ class SigningKeys:
             self._failures += 1
             pause_s = min(self._refreshing.retry_s * 2.0 ** min(self._failures - 1, 30), self._refreshing.retry_max_s)
             self._next_s = self._monotonic() + pause_s
-            log.warning("the keys of bearer tokens cannot be read from %s: %s", self._place, error)
+            logger.warning("the keys of bearer tokens cannot be read from %s: %s", self._location, error)
         else:
             if self._keys is None or {key.id for key in keys} != {key.id for key in self._keys}:
-                log.info("%d key(s) of bearer tokens are known from %s", len(keys), self._place)
+                logger.info("%d key(s) of bearer tokens are known from %s", len(keys), self._location)
             self._keys, self._failures = keys, 0
             self._next_s = self._monotonic() + self._refreshing.interval_s
         finally:

@@ -29,7 +29,7 @@ VALUE_MAX: Final = 128
 _SERIES_SIZE: Final = 64
 """What a series takes beside its texts."""
 
-_BETWEEN_LOOKS_MS: Final = 1000
+_EXPIRY_INTERVAL_MS: Final = 1000
 """So seldom is looked who has gone."""
 _STANDARD: Final = "org.apache.kafka."
 _FORBIDDEN: Final = re.compile(r"[^a-zA-Z0-9_]")
@@ -60,7 +60,7 @@ class PushedMetrics:
         self._room = room
         self._clients: dict[Uuid, _Client] = {}
         self._size = 0
-        self._next_look_ms = 0
+        self._next_expiry_ms = 0
         self.dropped = 0
         """How many points had no room."""
 
@@ -94,9 +94,9 @@ class PushedMetrics:
                 yield series, value, is_counter
 
     def _forget(self, now_ms: int) -> None:
-        if now_ms < self._next_look_ms:
+        if now_ms < self._next_expiry_ms:
             return
-        self._next_look_ms = now_ms + _BETWEEN_LOOKS_MS
+        self._next_expiry_ms = now_ms + _EXPIRY_INTERVAL_MS
         for instance_id in [each for each, client in self._clients.items() if client.expires_ms <= now_ms]:
             self._size -= self._clients.pop(instance_id).size
 
@@ -106,11 +106,11 @@ def _series(point: Point, labels: Mapping[str, str]) -> Series:
     for key, value in point.attributes.items():
         if len(chosen) >= LABELS_MAX:
             break
-        name = _allowed(key)
+        name = _sanitize(key)
         # Labels that begin with two underscores are Prometheus' own.
         chosen.setdefault(name if name[:1].isalpha() else f"label_{name.lstrip('_')}", value[:VALUE_MAX])
-    return Series(PREFIX + _allowed(point.name.removeprefix(_STANDARD)), tuple(sorted(chosen.items())))
+    return Series(PREFIX + _sanitize(point.name.removeprefix(_STANDARD)), tuple(sorted(chosen.items())))
 
 
-def _allowed(name: str) -> str:
+def _sanitize(name: str) -> str:
     return _FORBIDDEN.sub("_", name[:VALUE_MAX])

@@ -27,7 +27,7 @@ from protocol.ids import METADATA_TOPIC_ID, ZERO_UUID, Uuid, uuid_to_string
 from protocol.records.compression import CompressionType
 from protocol.records.crc import crc32c
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 ALL_METRICS: Final = "*"
 DEFAULT_INTERVAL_MS: Final = 300_000
@@ -37,11 +37,11 @@ SILENCE_MIN_MS: Final = 60_000
 """Nobody is forgotten sooner than this after the last request."""
 
 _COMPRESSION_TYPES: Final = frozenset(CompressionType)
-_FORGIVEN: Final = (ErrorCode.UNKNOWN_SUBSCRIPTION_ID, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+_RESUBSCRIBE_ERRORS: Final = (ErrorCode.UNKNOWN_SUBSCRIPTION_ID, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
 """After these errors a client asks at once what is wanted."""
 
 
-class Wanted(NamedTuple):
+class ClientSubscription(NamedTuple):
     """What a client shall push."""
 
     subscription_id: int
@@ -50,7 +50,7 @@ class Wanted(NamedTuple):
     interval_ms: int
 
 
-class Push(NamedTuple):
+class PushRequest(NamedTuple):
     """What a client says of the metrics that it pushes."""
 
     subscription_id: int
@@ -60,7 +60,7 @@ class Push(NamedTuple):
     is_last: bool = False
 
 
-class Instance:
+class ClientInstance:
     """A client that has asked or pushed."""
 
     __slots__ = ("asked_ms", "attributes", "is_ending", "last_error", "pushed_ms", "seen_ms", "version", "wanted")
@@ -70,7 +70,7 @@ class Instance:
         """What subscriptions may match."""
         self.version = -1
         """Of which version of all subscriptions `wanted` is."""
-        self.wanted = Wanted(0, (), DEFAULT_INTERVAL_MS)
+        self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.asked_ms: int | None = None
         self.pushed_ms: int | None = None
         self.seen_ms = 0
@@ -92,7 +92,7 @@ class Subscriptions:
         self._random = random
         self._subscriptions: list[Subscription] = []
         self._version = 0
-        self._instances: dict[Uuid, Instance] = {}
+        self._instances: dict[Uuid, ClientInstance] = {}
         """In the order of their last requests."""
 
     def __len__(self) -> int:
@@ -106,7 +106,7 @@ class Subscriptions:
             self._subscriptions = _subscriptions(image.configs)
             self._version += 1
 
-    def ask(self, instance_id: Uuid, attributes: Mapping[str, str]) -> tuple[Uuid, Wanted]:
+    def ask(self, instance_id: Uuid, attributes: Mapping[str, str]) -> tuple[Uuid, ClientSubscription]:
         """Returns what a client shall push, and the id that it has from now on.
 
         Raises THROTTLING_QUOTA_EXCEEDED if it has asked or pushed a moment ago."""
@@ -116,7 +116,7 @@ class Subscriptions:
         instance = self._instance(instance_id, attributes, now_ms)
         last_ms = max((each for each in (instance.asked_ms, instance.pushed_ms) if each is not None), default=None)
         is_early = last_ms is not None and now_ms - last_ms < instance.wanted.interval_ms
-        if is_early and instance.last_error not in _FORGIVEN:
+        if is_early and instance.last_error not in _RESUBSCRIBE_ERRORS:
             raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "The client asks again before its interval is over.")
         instance.asked_ms = now_ms
         instance.last_error = ErrorCode.NONE
@@ -126,7 +126,7 @@ class Subscriptions:
         """Forgets a client that was not told its id."""
         self._instances.pop(instance_id, None)
 
-    def push(self, instance_id: Uuid, push: Push, attributes: Mapping[str, str]) -> Instance:
+    def push(self, instance_id: Uuid, push: PushRequest, attributes: Mapping[str, str]) -> ClientInstance:
         """Takes note that a client pushes, and returns what is known of it.
 
         Raises ApiError if it may not push now, or not this."""
@@ -146,15 +146,15 @@ class Subscriptions:
         instance.last_error = ErrorCode.NONE
         return instance
 
-    def _instance(self, instance_id: Uuid, attributes: Mapping[str, str], now_ms: int) -> Instance:
+    def _instance(self, instance_id: Uuid, attributes: Mapping[str, str], now_ms: int) -> ClientInstance:
         instances = self._instances
         instance = instances.pop(instance_id, None)
         if instance is None or instance.version != self._version:
             # A new subscription is told at once, whenever the client has asked last.
             known = attributes if instance is None else instance.attributes
-            instance = Instance({**known, "client_instance_id": uuid_to_string(instance_id)})
+            instance = ClientInstance({**known, "client_instance_id": uuid_to_string(instance_id)})
             instance.version = self._version
-            instance.wanted = self._wanted_of(instance_id, instance.attributes)
+            instance.wanted = self._subscription_for(instance_id, instance.attributes)
             self._forget_silent(now_ms)
         instances[instance_id] = instance
         instance.seen_ms = now_ms
@@ -168,7 +168,7 @@ class Subscriptions:
                 return
             del instances[first]
 
-    def _wanted_of(self, instance_id: Uuid, attributes: Mapping[str, str]) -> Wanted:
+    def _subscription_for(self, instance_id: Uuid, attributes: Mapping[str, str]) -> ClientSubscription:
         metrics: set[str] = set()
         interval_ms = DEFAULT_INTERVAL_MS
         for subscription in self._subscriptions:
@@ -177,13 +177,13 @@ class Subscriptions:
                 interval_ms = min(interval_ms, subscription.interval_ms)
         chosen = (ALL_METRICS,) if ALL_METRICS in metrics else tuple(sorted(metrics))
         checksum = crc32c(f"{chosen}{interval_ms}".encode() + instance_id)
-        return Wanted(checksum - 2**32 if checksum >= 2**31 else checksum, chosen, interval_ms)
+        return ClientSubscription(checksum - 2**32 if checksum >= 2**31 else checksum, chosen, interval_ms)
 
     def _now_ms(self) -> int:
         return int(self._clock.monotonic() * 1000)
 
 
-def _check_push(instance: Instance, push: Push, now_ms: int) -> None:
+def _check_push(instance: ClientInstance, push: PushRequest, now_ms: int) -> None:
     if instance.is_ending:
         raise ApiError(ErrorCode.INVALID_REQUEST, "The client has said before that it pushes for the last time.")
     pushed_ms, asked_ms = instance.pushed_ms, instance.asked_ms
@@ -210,7 +210,7 @@ def _subscriptions(configs: ConfigsImage) -> list[Subscription]:
             try:
                 check_client_metrics(settings)
             except ConfigError as error:  # Java's patterns are not quite Python's.
-                log.error("no client is asked for the metrics of subscription %s: %s", resource.name, error)
+                logger.error("no client is asked for the metrics of subscription %s: %s", resource.name, error)
                 continue
             found.append(Subscription.of(settings))
     return found

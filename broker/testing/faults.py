@@ -18,8 +18,8 @@ from barnabas.node_messages import Fault
 from broker.api.dispatch import Dispatcher, ServedApi
 from broker.api.handlers.context import NodeServices
 from broker.network.server.connection import Connection
-from broker.network.server.outcome import CloseConnection, Frame, Outcome, Parked, Parts, Unfinished
-from broker.testing.errors import UnknownName
+from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, Parked, Parts, Unfinished
+from broker.testing.errors import UnknownNameError
 from protocol.apis import APIS
 from protocol.errors import ApiError, ErrorCode
 
@@ -46,7 +46,7 @@ class Faults:
         self._own_listener = own_listener
         self._rules: list[_Rule] = []
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
-        self._reunion: asyncio.Future[None] | None = None
+        self._reconnected: asyncio.Future[None] | None = None
         """Done when clients are reached again; None while they are."""
 
     def add(self, fault: Fault) -> None:
@@ -57,23 +57,23 @@ class Faults:
         self._rules.clear()
 
     def cut_off_clients(self, is_cut_off: bool) -> None:
-        if is_cut_off and self._reunion is None:
-            self._reunion = asyncio.get_running_loop().create_future()
-        elif not is_cut_off and self._reunion is not None:
-            self._reunion.set_result(None)
-            self._reunion = None
+        if is_cut_off and self._reconnected is None:
+            self._reconnected = asyncio.get_running_loop().create_future()
+        elif not is_cut_off and self._reconnected is not None:
+            self._reconnected.set_result(None)
+            self._reconnected = None
 
     def start(self, frame: Frame, connection: Connection) -> Outcome:
         """Does what `Dispatcher.start` does, unless something is to go wrong."""
         if connection.listener_name == self._own_listener:
             return self._dispatcher.start(frame, connection)
-        if self._reunion is not None:
+        if self._reconnected is not None:
             return self._start_later(frame, connection)
-        return self._held_back(self._start(frame, connection))
+        return self._hold_back(self._start(frame, connection))
 
     async def _start_later(self, frame: Frame, connection: Connection) -> Parts | Parked | None:
-        while self._reunion is not None:
-            await asyncio.wait((self._reunion,))
+        while self._reconnected is not None:
+            await asyncio.wait((self._reconnected,))
         return await _result(self.start(frame, connection))
 
     def _start(self, frame: Frame, connection: Connection) -> Outcome:
@@ -85,8 +85,8 @@ class Faults:
         if rule.code is not None:
             return self._refusing_dispatcher(rule.api_key, rule.code).start(frame, connection)
         if rule.fault.disconnects:
-            return _unanswered(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
-        return self._delayed(rule.fault.delay_s, frame, connection)
+            return _drop_response(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
+        return self._delay(rule.fault.delay_s, frame, connection)
 
     def _rule_for(self, frame: Frame) -> _Rule | None:
         if len(frame) < _HEADER.size:
@@ -95,7 +95,7 @@ class Faults:
         client_id = bytes(frame[_HEADER.size : _HEADER.size + max(size, 0)]).decode(errors="replace")
         return next((rule for rule in self._rules if rule.takes(api_key, client_id)), None)
 
-    async def _delayed(self, delay_s: float, frame: Frame, connection: Connection) -> Parts | Parked | None:
+    async def _delay(self, delay_s: float, frame: Frame, connection: Connection) -> Parts | Parked | None:
         await asyncio.sleep(delay_s)
         return await _result(self._dispatcher.start(frame, connection))
 
@@ -110,10 +110,10 @@ class Faults:
             def refuse(request: Any, context: Any) -> NoReturn:
                 raise ApiError(code, "a test wants it so")
 
-            served.handle, served.answer_plain = refuse, None
+            served.handle, served.handle_fast_path = refuse, None
         return dispatcher
 
-    def _held_back(self, outcome: Outcome) -> Outcome:
+    def _hold_back(self, outcome: Outcome) -> Outcome:
         """Has an answer that is not ready yet wait, once it is, for as long as clients are cut off."""
         if outcome is None or isinstance(outcome, list | Parked):
             return self._hold(outcome)
@@ -122,13 +122,13 @@ class Faults:
     async def _hold_later(self, request: Unfinished) -> Parts | Parked | None:
         return self._hold(await request)
 
-    def _hold(self, answer: Parts | Parked | None) -> Parts | Parked | None:
-        if isinstance(answer, Parked):
-            finish = answer.finish
-            answer.finish = lambda done: self._hold(finish(done))
-        elif answer is not None and self._reunion is not None:
-            return Parked(self._reunion, lambda _: self._hold(answer), cancel_when_gone=False)
-        return answer
+    def _hold(self, response: Parts | Parked | None) -> Parts | Parked | None:
+        if isinstance(response, Parked):
+            finish = response.finish
+            response.finish = lambda done: self._hold(finish(done))
+        elif response is not None and self._reconnected is not None:
+            return Parked(self._reconnected, lambda _: self._hold(response), cancel_on_disconnect=False)
+        return response
 
 
 async def _result(outcome: Outcome) -> Parts | Parked | None:
@@ -136,16 +136,16 @@ async def _result(outcome: Outcome) -> Parts | Parked | None:
 
 
 def _hang_up() -> NoReturn:
-    raise CloseConnection("a test wants it so")
+    raise CloseConnectionError("a test wants it so")
 
 
-async def _unanswered(outcome: Outcome) -> Parked | None:
+async def _drop_response(outcome: Outcome) -> Parked | None:
     """Lets a request have its effect, and closes the connection in place of the answer."""
-    answer = await _result(outcome)
-    if not isinstance(answer, Parked):
+    response = await _result(outcome)
+    if not isinstance(response, Parked):
         _hang_up()
-    answer.finish = lambda done: _hang_up()
-    return answer
+    response.finish = lambda done: _hang_up()
+    return response
 
 
 def _api_key(text: str, served: Mapping[int, ServedApi]) -> int:
@@ -153,7 +153,7 @@ def _api_key(text: str, served: Mapping[int, ServedApi]) -> int:
     by_name = {name.lower(): key for name, key in names.items()}
     key = int(text) if text.isdigit() else by_name.get(text.lower(), -1)
     if key not in served:
-        raise UnknownName(f"there is no API {text}; there are {', '.join(names)}")
+        raise UnknownNameError(f"there is no API {text}; there are {', '.join(names)}")
     return key
 
 
@@ -161,4 +161,4 @@ def _error_code(text: str) -> ErrorCode:
     try:
         return ErrorCode(int(text)) if text.lstrip("-").isdigit() else ErrorCode[text.upper()]
     except (KeyError, ValueError):
-        raise UnknownName(f"there is no error code {text}; NOT_LEADER_OR_FOLLOWER, or 6, would be one") from None
+        raise UnknownNameError(f"there is no error code {text}; NOT_LEADER_OR_FOLLOWER, or 6, would be one") from None

@@ -84,7 +84,7 @@ class _Link(asyncio.BufferedProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
         self._links.add(self)
-        self._user.connection_made(cast(asyncio.Transport, _Ending(self, transport)))
+        self._user.connection_made(cast(asyncio.Transport, _LinkTransport(self, transport)))
 
     def connection_lost(self, error: Exception | None) -> None:
         self._links.discard(self)
@@ -122,7 +122,7 @@ class _Link(asyncio.BufferedProtocol):
             asyncio.get_running_loop().call_soon(self._user.connection_lost, None)
 
 
-class _Ending:
+class _LinkTransport:
     """The end of a link that its user holds. Whatever is not about sending and closing is the connection's."""
 
     def __init__(self, link: _Link, transport: Any) -> None:

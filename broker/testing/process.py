@@ -23,14 +23,14 @@ import msgspec
 
 from barnabas.node_messages import LENGTH_BYTES, TOKEN, Answer, Failure, Request, Start, Stop, framed
 from broker.environment.errors import StartupError
-from broker.testing.errors import Unconvertible, UnknownName
+from broker.testing.errors import ConversionError, UnknownNameError
 from broker.testing.links import LinkLoop
 from broker.testing.node import TestedNode
 from config.definition import ConfigError
 from protocol.errors import ApiError, StorageError
 
 CHANNEL: Final = 0
-LOOK_AT_PARENT_S: Final = 1.0
+PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
 """How often the files are removed anew, while threads of the node go on writing some."""
 _REQUESTS: Final = msgspec.msgpack.Decoder(Request)
@@ -75,11 +75,11 @@ class _Process:
         assert isinstance(loop, LinkLoop)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(number, _leave, self._start.directory)
-        self._look_at_parent()
+        self._check_parent()
         loop.add_reader(self._channel, self._take_connection)
         try:
             self._tested = TestedNode(self._start, loop)
-            result: Answer | Failure = _answer(await self._tested.start())
+            result: Answer | Failure = _encode_response(await self._tested.start())
         except (ConfigError, StartupError, StorageError, OSError) as error:
             result = Failure(f"the broker cannot start: {error}")
         self._channel.sendall(framed(result))
@@ -124,22 +124,22 @@ class _Process:
                 asyncio.get_running_loop().remove_reader(self._channel)  # Its end would remove the data.
                 await self._tested.node.stop()
                 return _STOPPED
-            return _answer(await self._tested.answer(request))
+            return _encode_response(await self._tested.answer(request))
         except ApiError as error:
             return Failure(f"{error.code.name}: {error.message or error.code.message}")
-        except (UnknownName, Unconvertible, OSError) as error:
+        except (UnknownNameError, ConversionError, OSError) as error:
             return Failure(str(error))
         except Exception as error:
             logger.exception("the node cannot do the request of a test")
             return Failure(f"the node cannot do this: {error!r}")
 
-    def _look_at_parent(self) -> None:
+    def _check_parent(self) -> None:
         if os.getppid() != self._start.parent:
             _leave(self._start.directory)
-        asyncio.get_running_loop().call_later(LOOK_AT_PARENT_S, self._look_at_parent)
+        asyncio.get_running_loop().call_later(PARENT_CHECK_INTERVAL_S, self._check_parent)
 
 
-def _answer(result: Any) -> Answer:
+def _encode_response(result: Any) -> Answer:
     return Answer(msgspec.Raw(msgspec.msgpack.encode(result)))
 
 

@@ -33,7 +33,7 @@ from protocol.schema import Message
 REASON: Final = "a test begins"
 
 
-class Resetting:
+class ClusterResetter:
     """Leads the cluster back to the metadata that is there when this is made, which has no topics."""
 
     def __init__(self, controller: Controller, loader: MetadataLoader) -> None:

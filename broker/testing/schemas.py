@@ -7,14 +7,14 @@ gives the same ids to others.
 from __future__ import annotations
 
 from barnabas.node_messages import Decode, Encode
-from broker.testing.errors import Unconvertible
+from broker.testing.errors import ConversionError
 from client.errors import ClientError
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, Definition, Registry
 from client.schemas.serde import Serde
 
 
-def converted(request: Decode | Encode) -> bytes:
+def convert(request: Decode | Encode) -> bytes:
     """Returns JSON for Decode, and the bytes of a key or a value for Encode."""
     with Registry(request.registry_url) as registry:
         try:
@@ -22,7 +22,7 @@ def converted(request: Decode | Encode) -> bytes:
                 return Serde(registry).read(request.data).json
             return Serde(registry).encode_json(request.json, _schema_id(registry, request), request.message)
         except ClientError as error:
-            raise Unconvertible(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
+            raise ConversionError(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
 
 
 def _schema_id(registry: Registry, request: Encode) -> int:

@@ -31,7 +31,7 @@ from protocol.ids import uuid_to_string
 if TYPE_CHECKING:
     import subprocess
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 COMMAND: Final = "gateway-for-node"
 BACKLOG: Final = 1024
@@ -43,7 +43,7 @@ LEAVE_S: Final = 3.0
 """A registry and the consumers of a REST proxy have so long to leave their groups."""
 
 
-class GatewayDoor:
+class GatewayLauncher:
     def __init__(self, config: NodeConfig, environment: Environment) -> None:
         self._config = config
         self._environment = environment
@@ -53,7 +53,7 @@ class GatewayDoor:
         self._process: subprocess.Popen[bytes] | None = None
         self._changing: asyncio.Task[None] | None = None
         """Starts the process, or waits for its end."""
-        self._order = b""
+        self._launch_message = b""
         """The process is told this."""
         self.urls: dict[str, str] = {}
         """By the name of the service."""
@@ -62,9 +62,9 @@ class GatewayDoor:
         """Takes the ports of the node's services. Raises StartupError or ConfigError."""
         for offer in list(offers(self._config)):
             try:
-                self._bound[await _listening(offer)] = offer
+                self._bound[await _listen(offer)] = offer
             except OSError as error:
-                self._let_go()
+                self._release()
                 raise StartupError(f"{offer.key}: {error.strerror or error}") from None
 
     def open(self, endpoints: Sequence[Endpoint]) -> None:
@@ -75,24 +75,26 @@ class GatewayDoor:
             protocols = protocols_of(offer)
             listener = listener_for(self._config, endpoints, protocols)
             if listener is None:
-                log.warning("there is no %s: %s", _title(offer), _why_not(offer, protocols))
+                logger.warning("there is no %s: %s", _title(offer), _unavailable_reason(offer, protocols))
                 del self._bound[bound]
                 bound.close()
             else:
-                orders.append(self._order_of(bound, offer, listener))
+                orders.append(self._launch_message_for(bound, offer, listener))
                 if offer.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
-                    log.warning("anyone who reaches the %s uses listener %s without a login", _title(offer), listener)
-        self._order = msgspec.json.encode(orders)
+                    logger.warning(
+                        "anyone who reaches the %s uses listener %s without a login", _title(offer), listener
+                    )
+        self._launch_message = msgspec.json.encode(orders)
         self._watch()
 
-    def _order_of(self, bound: socket.socket, offer: Offer, listener: Endpoint) -> dict[str, Any]:
+    def _launch_message_for(self, bound: socket.socket, offer: Offer, listener: Endpoint) -> dict[str, Any]:
         host, port = bound.getsockname()[:2]
         ip = ip_address(host)
         needs_key = offer.name == CONSOLE and _is_open_to_others(bound, listener)
         key = uuid_to_string(self._environment.random.uuid()) if needs_key else ""
         scheme = "https" if any(each.startswith("ssl.keystore.") for each in offer.properties) else "http"
         url = self.urls[offer.name] = f"{scheme}://{HostPort('127.0.0.1' if ip.is_unspecified else host, port)}"
-        log.info("the %s is at %s/%s", _title(offer), url, key and f"?access_key={key}")
+        logger.info("the %s is at %s/%s", _title(offer), url, key and f"?access_key={key}")
         return {
             "name": offer.name,
             "descriptor": bound.fileno(),
@@ -109,15 +111,15 @@ class GatewayDoor:
         await self._settle()
         if self._process is not None:
             self._process.kill()
-            self._ended()
+            self._on_exit()
             await self._settle()
 
     async def close(self) -> None:
         await self._settle()
-        self._let_go()
+        self._release()
         if self._process is not None:
             process = self._process
-            self._ended()  # It leaves when its standard input ends.
+            self._on_exit()  # It leaves when its standard input ends.
             assert self._changing is not None
             with suppress(TimeoutError):
                 await asyncio.wait_for(asyncio.shield(self._changing), LEAVE_S)
@@ -128,7 +130,7 @@ class GatewayDoor:
         while self._changing is not None and not self._changing.done():
             await self._changing
 
-    def _let_go(self) -> None:
+    def _release(self) -> None:
         self._unwatch()
         close_all(self._bound)
         self._bound.clear()
@@ -157,16 +159,16 @@ class GatewayDoor:
                 )
             except OSError as error:
                 ours.close()
-                log.warning("the gateway cannot be started: %s", error)
-                self._let_go()
+                logger.warning("the gateway cannot be started: %s", error)
+                self._release()
                 return
         self._channel = ours
         ours.setblocking(False)
         with suppress(OSError):  # A process that is gone already shows at the channel.
-            await asyncio.get_running_loop().sock_sendall(ours, self._order + b"\n")
-        asyncio.get_running_loop().add_reader(ours.fileno(), self._ended)
+            await asyncio.get_running_loop().sock_sendall(ours, self._launch_message + b"\n")
+        asyncio.get_running_loop().add_reader(ours.fileno(), self._on_exit)
 
-    def _ended(self) -> None:
+    def _on_exit(self) -> None:
         """Is called when the process has closed its end, since it sends nothing."""
         assert self._channel is not None and self._process is not None
         loop = asyncio.get_running_loop()
@@ -180,29 +182,29 @@ class GatewayDoor:
         self._process = None
         if code > 0:
             # It would do so again. A client is refused now, and does not wait for ever.
-            log.warning("the gateway has ended with %d, and its standard error output says why", code)
-            self._let_go()
+            logger.warning("the gateway has ended with %d, and its standard error output says why", code)
+            self._release()
         else:
             self._watch()
 
 
-async def _listening(offer: Offer) -> socket.socket:
+async def _listen(offer: Offer) -> socket.socket:
     """Returns a socket at the first port that is free. Raises OSError."""
     *others, last = offer.ports
     for port in others:
         with suppress(OSError):
-            return _listening_at(offer.host, port)
+            return _listen_at(offer.host, port)
     for _ in range(BIND_TRIES):
         try:
-            return _listening_at(offer.host, last)
+            return _listen_at(offer.host, last)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
         await asyncio.sleep(BIND_PAUSE_S)
-    return _listening_at(offer.host, last)
+    return _listen_at(offer.host, last)
 
 
-def _listening_at(host: str, port: int) -> socket.socket:
+def _listen_at(host: str, port: int) -> socket.socket:
     first, *others = bind_all(host, port)
     close_all(others)  # A name such as localhost has several addresses, and clients try each.
     try:
@@ -221,7 +223,7 @@ def _title(offer: Offer) -> str:
     return APIS[offer.name].title if offer.name in APIS else offer.name
 
 
-def _why_not(offer: Offer, protocols: Sequence[str]) -> str:
+def _unavailable_reason(offer: Offer, protocols: Sequence[str]) -> str:
     lack = f"it needs a {' or '.join(protocols)} listener for clients"
     if offer.name == CONSOLE:
         return f"{lack}. `barnabas console --command-config FILE` brings a certificate"

@@ -26,14 +26,14 @@ from typing import Any, Final, NamedTuple, cast
 from broker.environment.environment import Clock, Executor
 from broker.network.sockets import start_listening
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 CONNECTIONS_MAX: Final = 32
 HEAD_BYTES_MAX: Final = 8 * 1024
 REQUEST_S: Final = 10.0
 IDLE_S: Final = 330.0
 """How long an idle connection stays open: a little longer than Prometheus keeps one."""
-ANSWER_S: Final = 30.0
+RESPONSE_S: Final = 30.0
 PIECE_BYTES: Final = 256 * 1024
 """So much of an answer is handed to the socket at a time."""
 
@@ -68,23 +68,23 @@ class Blocks:
     async def gzipped(self) -> bytes:
         """Returns the body packed. It is packed once, for however many ask."""
         if self._packing is None:
-            self._packing = self._executor.run(_gzipped, self.blocks)
+            self._packing = self._executor.run(_compress, self.blocks)
         return await asyncio.shield(self._packing)
 
 
-def _gzipped(blocks: Sequence[bytes]) -> bytes:
+def _compress(blocks: Sequence[bytes]) -> bytes:
     packer = zlib.compressobj(_GZIP_LEVEL, zlib.DEFLATED, _GZIP_FORMAT)
     return b"".join([*(packer.compress(block) for block in blocks), packer.flush()])
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     status: int
     body: bytes | Blocks
     content_type: str = TEXT
     headers: tuple[tuple[str, str], ...] = ()
 
 
-Handler = Callable[[], Answer | Awaitable[Answer]]
+Handler = Callable[[], HttpResponse | Awaitable[HttpResponse]]
 
 
 class HttpServer:
@@ -241,7 +241,7 @@ class _HttpConnection(asyncio.Protocol):
             self._begin(self._refuse(error.error_status_hint, str(error)))
             return
         if isinstance(event, self._h11.Request):
-            self._begin(self._answer(event))
+            self._begin(self._respond(event))
         elif event is not self._h11.NEED_DATA:
             self._transport.close()  # it has ended, and has its answers
 
@@ -250,9 +250,9 @@ class _HttpConnection(asyncio.Protocol):
         self._task = asyncio.get_running_loop().create_task(work)
 
     async def _refuse(self, status: int, reason: str, *headers: tuple[str, str]) -> None:
-        await self._send(Answer(status, f"{reason}\n".encode(), headers=headers), is_last=True)
+        await self._send(HttpResponse(status, f"{reason}\n".encode(), headers=headers), is_last=True)
 
-    async def _answer(self, request: Any) -> None:
+    async def _respond(self, request: Any) -> None:
         method, path = request.method, _path_of(request.target)
         try:
             event = self._parser.next_event()
@@ -267,30 +267,30 @@ class _HttpConnection(asyncio.Protocol):
         handler = self._server.handlers.get(path)
         if handler is None:
             paths = ", ".join(self._server.handlers)
-            answer = Answer(404, f"there is: {paths}\n".encode())
+            response = HttpResponse(404, f"there is: {paths}\n".encode())
         else:
-            answer = await self._ask(path, handler)
-            if isinstance(answer.body, Blocks):
-                answer = await _packed(answer, answer.body, request.headers)
-        await self._send(answer, with_body=method == b"GET")
+            response = await self._call_handler(path, handler)
+            if isinstance(response.body, Blocks):
+                response = await _negotiate_encoding(response, response.body, request.headers)
+        await self._send(response, with_body=method == b"GET")
 
-    async def _ask(self, path: str, handler: Handler) -> Answer:
+    async def _call_handler(self, path: str, handler: Handler) -> HttpResponse:
         try:
-            answer = handler()
-            return answer if isinstance(answer, Answer) else await answer
+            response = handler()
+            return response if isinstance(response, HttpResponse) else await response
         except Exception:
-            log.exception("%s could not be answered", path)
-            return Answer(500, b"an error in the server; its log tells more\n")
+            logger.exception("%s could not be answered", path)
+            return HttpResponse(500, b"an error in the server; its log tells more\n")
 
-    async def _send(self, answer: Answer, *, with_body: bool = True, is_last: bool = False) -> None:
+    async def _send(self, response: HttpResponse, *, with_body: bool = True, is_last: bool = False) -> None:
         if self._transport is None:
             return
-        blocks = answer.body.blocks if isinstance(answer.body, Blocks) else (answer.body,)
+        blocks = response.body.blocks if isinstance(response.body, Blocks) else (response.body,)
         size = sum(map(len, blocks))
         self._server.unsent_bytes += size
         try:
-            async with asyncio.timeout(ANSWER_S):
-                self._write(self._head(answer, size, is_last=is_last))
+            async with asyncio.timeout(RESPONSE_S):
+                self._write(self._head(response, size, is_last=is_last))
                 for piece in _pieces(blocks) if with_body else ():
                     self._write(self._h11.Data(data=piece))
                     # A socket that takes all at once leaves others their turn, too.
@@ -302,17 +302,17 @@ class _HttpConnection(asyncio.Protocol):
             self._server.unsent_bytes -= size
         self._finished()
 
-    def _head(self, answer: Answer, size: int, *, is_last: bool) -> Any:
+    def _head(self, response: HttpResponse, size: int, *, is_last: bool) -> Any:
         headers = [
             ("date", self._server.date()),
-            ("content-type", answer.content_type),
+            ("content-type", response.content_type),
             ("content-length", str(size)),
-            *answer.headers,
+            *response.headers,
         ]
         if is_last:
             headers.append(("connection", "close"))
-        reason = _REASONS.get(answer.status, "")
-        return self._h11.Response(status_code=answer.status, headers=headers, reason=reason)
+        reason = _REASONS.get(response.status, "")
+        return self._h11.Response(status_code=response.status, headers=headers, reason=reason)
 
     def _write(self, event: Any) -> None:
         parts = self._parser.send_with_data_passthrough(event) or []
@@ -360,12 +360,14 @@ def _path_of(target: bytes) -> str:
     return text
 
 
-async def _packed(answer: Answer, blocks: Blocks, asked: Iterable[tuple[bytes, bytes]]) -> Answer:
+async def _negotiate_encoding(
+    response: HttpResponse, blocks: Blocks, requested: Iterable[tuple[bytes, bytes]]
+) -> HttpResponse:
     """Returns the answer in the form that the headers of the request ask for."""
     varies = ("vary", "accept-encoding")
-    if not _takes_gzip(asked):
-        return answer._replace(headers=(varies,))
-    return answer._replace(body=await blocks.gzipped(), headers=(varies, ("content-encoding", "gzip")))
+    if not _takes_gzip(requested):
+        return response._replace(headers=(varies,))
+    return response._replace(body=await blocks.gzipped(), headers=(varies, ("content-encoding", "gzip")))
 
 
 def _takes_gzip(headers: Iterable[tuple[bytes, bytes]]) -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 from fsck.checking.findings import Kind
 from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
-from protocol.records.compression import DecompressesToTooMuch
+from protocol.records.compression import DecompressionLimitError
 from protocol.records.walk import decode_records, walk_records
 
 DECOMPRESSED_BYTES_MAX: Final = 128 << 20
@@ -32,7 +32,7 @@ def problem_with_records(batch: RecordBatch) -> tuple[Kind, str] | None:
             walk_records(payload, count, batch.base_timestamp)
             return None
         deltas = [record[0] for record in decode_records(payload, count)]
-    except DecompressesToTooMuch as error:
+    except DecompressionLimitError as error:
         return Kind.NOTE, f"the records of a batch were not looked at: {error}"
     except DecodeError as error:
         return Kind.DAMAGE, f"a batch cannot be read: {error}"

@@ -62,12 +62,12 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESS
     return decompressor(data, max_bytes)
 
 
-class DecompressesToTooMuch(DecodeError):
+class DecompressionLimitError(DecodeError):
     """The data may be sound, but is beyond the limit."""
 
 
 def _too_large(codec: str, max_bytes: int) -> DecodeError:
-    return DecompressesToTooMuch(f"{codec} data decompresses to more than {max_bytes} bytes")
+    return DecompressionLimitError(f"{codec} data decompresses to more than {max_bytes} bytes")
 
 
 def _blocks_max(size: int) -> int:
@@ -320,7 +320,7 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
         return decompressor.decompress(frame, max_output_size=max(size_max, 1))
     except zstandard.ZstdError as error:
         if limited:
-            raise DecompressesToTooMuch(f"malformed zstd data, or larger than {max_bytes} bytes: {error}") from None
+            raise DecompressionLimitError(f"malformed zstd data, or larger than {max_bytes} bytes: {error}") from None
         raise DecodeError(f"malformed zstd data: {error}") from None
 
 
@@ -346,7 +346,7 @@ def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tu
         if end - position < 3:
             raise DecodeError("zstd data ends too early")
         if not blocks_left:
-            error = DecompressesToTooMuch if size_max > room else DecodeError
+            error = DecompressionLimitError if size_max > room else DecodeError
             raise error("zstd data of too many blocks")
         blocks_left -= 1
         header = view[position] | view[position + 1] << 8 | view[position + 2] << 16

@@ -57,7 +57,7 @@ class RecordFault(NamedTuple):
 _NO_FAULTS: Final[Sequence[RecordFault]] = ()
 
 
-class MalformedRecords(DecodeError):
+class MalformedRecordsError(DecodeError):
     """The records of a batch are not what its header says."""
 
     def __init__(self, fault: int, index: int) -> None:
@@ -83,7 +83,7 @@ def walk_records(
         payload, count, base_timestamp, timestamp_min, timestamp_max, require_key, faults_max
     )
     if fault:
-        raise MalformedRecords(fault, index)
+        raise MalformedRecordsError(fault, index)
     return largest, [RecordFault(*item) for item in found] if found else _NO_FAULTS
 
 

@@ -89,9 +89,9 @@ class ClientFinal(NamedTuple):
     proof: bytes
 
 
-def as_text(drawn: bytes) -> str:
+def as_text(random_bytes: bytes) -> str:
     """Returns random bytes in the letters of Kafka's nonces and salts."""
-    number, letters = int.from_bytes(drawn, "big"), []
+    number, letters = int.from_bytes(random_bytes, "big"), []
     while number:
         number, digit = divmod(number, 36)
         letters.append(_LETTERS[digit])
@@ -133,7 +133,7 @@ def server_signature(mechanism: ScramMechanism, server_key: bytes, signed: bytes
 
 
 def client_first(name: str, nonce: str, *, is_token: bool = False) -> ClientFirst:
-    bare = f"n={_escaped(name)},r={nonce}{f',{TOKEN_AUTH}=true' if is_token else ''}"
+    bare = f"n={_escape(name)},r={nonce}{f',{TOKEN_AUTH}=true' if is_token else ''}"
     return ClientFirst("n,,", "", bare, name, nonce, is_token)
 
 
@@ -144,7 +144,7 @@ def read_client_first(data: bytes) -> ClientFirst:
     header, authorization_id, bare, name, nonce, extensions = match.groups()
     given = dict(each.split("=", 1) for each in extensions.split(",") if each)
     is_token = given.get(TOKEN_AUTH, "").lower() == "true"
-    return ClientFirst(header, _unescaped(authorization_id or ""), bare, _unescaped(name), nonce, is_token)
+    return ClientFirst(header, _unescape(authorization_id or ""), bare, _unescape(name), nonce, is_token)
 
 
 def server_first(nonce: str, salt: bytes, iterations: int) -> str:
@@ -194,11 +194,11 @@ def _text(data: bytes) -> str:
         raise DecodeError("a SCRAM message is no text") from None
 
 
-def _escaped(name: str) -> str:
+def _escape(name: str) -> str:
     return name.replace("=", "=3D").replace(",", "=2C")
 
 
-def _unescaped(name: str) -> str:
+def _unescape(name: str) -> str:
     return name.replace("=2C", ",").replace("=3D", "=")
 
 

@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from broker.metadata.image import ResourceType
-from broker.web.metrics.further_names import USUAL, further_names
+from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.table import METRICS
 from client.addresses import Address
 from client.client import Client
@@ -115,7 +115,7 @@ def test_every_row_of_the_table_is_on_the_page_with_its_type_and_labels(
             labels[name].add(tuple(sorted(label for label in each.labels if label != "le")))
         time.sleep(0.1)
     assert sorted(set(METRICS) - set(types)) == [], "these are never told"
-    further = {each.name: each.type for names in further_names(USUAL).values() for each in names}
+    further = {each.name: each.type for names in metric_aliases(USUAL).values() for each in names}
     assert {name: kind for name, kind in types.items() if name not in METRICS} == further
     for metric in METRICS.values():
         assert types[metric.name] == metric.type, metric.name

@@ -23,7 +23,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
-from broker.web.metrics.further_names import USUAL, further_names
+from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.table import METRICS
 from client.addresses import parse_addresses
 from client.client import Client
@@ -304,7 +304,7 @@ def test_promtool_accepts_the_page(watched: tuple[Prometheus, BarnabasNode]) -> 
     objections = [line.split(" ", 1) for line in (done.stdout + done.stderr).splitlines()]
     ours = [each for each in objections if each[0] in METRICS and METRICS[each[0]].origin in ("Barnabas", "customary")]
     assert [each for each in ours if "camelCase" not in each[1]] == []
-    further = {each.name for names in further_names(USUAL).values() for each in names}
+    further = {each.name for names in metric_aliases(USUAL).values() for each in names}
     assert {each[0] for each in objections} <= {*METRICS, *further}, objections
 
 

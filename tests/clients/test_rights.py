@@ -67,7 +67,9 @@ def test_each_api_asks_for_what_its_row_says(tmp_path: Path) -> None:
         for key, row in served_on(listener).items():
             name = APIS[key].name
             if name in REQUESTS:
-                needs = row.needs(ListenerKind.CONTROLLER if row.needs(listener).is_left_to_controller else listener)
+                needs = row.required_acls(
+                    ListenerKind.CONTROLLER if row.required_acls(listener).is_left_to_controller else listener
+                )
                 expected = {(need.operation, need.resource) for need in needs.whole + needs.each}
                 expected |= {(need.instead, need.resource) for need in needs.whole if need.instead is not None}
                 assert asked[name, listener] <= expected, (name, listener)

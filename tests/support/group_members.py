@@ -15,7 +15,7 @@ from itertools import cycle
 from typing import Final, TypeVar
 
 from protocol.errors import ErrorCode
-from protocol.exchange import answered, api_key, framed
+from protocol.exchange import api_key, decode_response, frame_request
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest as Heartbeat
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatResponse
@@ -128,9 +128,9 @@ class _Connection:
     async def _exchange(self, request: Message, version: int, answer: type[R]) -> R:
         assert self._streams is not None
         reader, writer = self._streams
-        writer.write(b"".join(framed(request, version, 1, "member")))
+        writer.write(b"".join(frame_request(request, version, 1, "member")))
         frame = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
-        response = answered(api_key(request), version, 1, frame)
+        response = decode_response(api_key(request), version, 1, frame)
         assert isinstance(response, answer)
         return response
 

@@ -30,10 +30,10 @@ def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> Answer[A
     def respond(error: ErrorCode) -> AddOffsetsToTxnResponse:
         return AddOffsetsToTxnResponse(error_code=error_for(error, context.api_version, FENCED_VERSION))
 
-    answer = node.transactions.add_partitions(
+    response = node.transactions.add_partitions(
         request.transactional_id,
         ProducerIdAndEpoch(request.producer_id, request.producer_epoch),
         frozenset({TopicPartition(GROUP_METADATA_TOPIC, node.groups.partition_for(request.group_id))}),
         CLIENT_VERSION,
     )
-    return mapped(answer, respond)
+    return mapped(response, respond)

@@ -17,14 +17,14 @@ Partition = AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
 
 def handle(request: AlterReplicaLogDirsRequest, context: RequestContext) -> AlterReplicaLogDirsResponse:
     topics: dict[str, Topic] = {}
-    for topic_partition, path in _asked(request).items():
+    for topic_partition, path in _requested_paths(request).items():
         topic = topics.setdefault(topic_partition.topic, Topic(topic_name=topic_partition.topic))
         code = _move(topic_partition, path, context)
         topic.partitions.append(Partition(partition_index=topic_partition.partition, error_code=code))
     return AlterReplicaLogDirsResponse(results=list(topics.values()))
 
 
-def _asked(request: AlterReplicaLogDirsRequest) -> dict[TopicPartition, str]:
+def _requested_paths(request: AlterReplicaLogDirsRequest) -> dict[TopicPartition, str]:
     """Returns the paths by partition. Of a partition that is named twice the last one counts."""
     return {
         TopicPartition(topic.name, partition): directory.path

@@ -21,14 +21,14 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
     refused = context.refused(Operation.READ, ResourceType.TOPIC, request.topics, attrgetter("topic_name"))
     by_name = context.node.metadata.image.topics.by_name
-    asked = {
+    requested = {
         TopicPartition(topic.topic_name, each.partition_index): each.start_offset
         for topic in request.topics
         for each in topic.partitions
     }
     results: dict[TopicPartition, StateResult] = {}
     keys: dict[TopicPartition, SharePartitionKey] = {}
-    for partition, offset in asked.items():
+    for partition, offset in requested.items():
         name, index = partition
         if name in refused:
             results[partition] = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -38,12 +38,12 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
             results[partition] = refusal(ErrorCode.INVALID_REQUEST, f"{offset} is not an offset.")
         else:
             keys[partition] = SharePartitionKey(request.group_id, by_name[name].id, index)
-    altered = await requests.alter_offsets(request.group_id, {key: asked[each] for each, key in keys.items()})
+    altered = await requests.alter_offsets(request.group_id, {key: requested[each] for each, key in keys.items()})
     topics = {
         name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)
         for name in map(attrgetter("topic_name"), request.topics)
     }
-    for partition in asked:
+    for partition in requested:
         name, index = partition
         result = altered[keys[partition]] if partition in keys else results[partition]
         topics[name].partitions.append(

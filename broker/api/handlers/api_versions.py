@@ -12,11 +12,12 @@ import re
 from typing import Final
 
 from broker.api.handlers.context import AnyContext, NodeServices
+from protocol import apis
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
-_TELEMETRY: Final = (71, 72)
+_TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
 """Clients push metrics to whoever has these APIs. They stay away where nobody could read them."""
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 

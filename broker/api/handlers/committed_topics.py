@@ -21,12 +21,12 @@ from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffse
 Topic = TypeVar(
     "Topic", OffsetCommitRequest.OffsetCommitRequestTopic, TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
 )
-Answer = TypeVar(
-    "Answer", OffsetCommitResponse.OffsetCommitResponseTopic, TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+TopicResult = TypeVar(
+    "TopicResult", OffsetCommitResponse.OffsetCommitResponseTopic, TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
 )
 
 
-def sort_out(
+def split_committable(
     topics: Sequence[Topic], context: RequestContext, *, by_id: bool
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
     """Returns what can be committed, with the names of the topics, and the rest with the reasons."""
@@ -52,10 +52,10 @@ def sort_out(
     return accepted, refused
 
 
-def merged(refused: Sequence[Answer], committed: Sequence[Answer]) -> list[Answer]:
+def merge_results(refused: Sequence[TopicResult], committed: Sequence[TopicResult]) -> list[TopicResult]:
     """Returns one entry a topic, though some of its partitions were refused here and others taken by the
     coordinator."""
-    topics: dict[tuple[Uuid, str], Answer] = {}
+    topics: dict[tuple[Uuid, str], TopicResult] = {}
     for topic in chain(refused, committed):
         present = topics.setdefault((topic.topic_id, topic.name), topic)
         if present is not topic:

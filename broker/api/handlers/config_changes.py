@@ -60,7 +60,7 @@ def alter(
     with them."""
 
     def is_done(resource: Any) -> bool:
-        _require_right(resource, context)
+        _authorize(resource, context)
         return is_done_here(resource)
 
     if any(is_of_stores(each.name) for resource in request.resources for each in resource.configs):
@@ -68,7 +68,7 @@ def alter(
     return _alter(request, response, is_done, context)
 
 
-def _require_right(resource: NamedResource, context: RequestContext) -> None:
+def _authorize(resource: NamedResource, context: RequestContext) -> None:
     """Raises ApiError. The rights to other resources are the controller's to check."""
     if resource.resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         context.require(Operation.ALTER_CONFIGS, AclResource.CLUSTER)
@@ -83,7 +83,7 @@ async def _alter_stores(
         if resource.resource_type == ResourceType.BROKER:
             stored = stored_settings(resource.resource_name, context)
             try:
-                _require_right(resource, context)
+                _authorize(resource, context)
                 settings = settings_after(resource, stored)
                 wanted = context.node.dynamic_config.layers.after(settings, is_cluster_default=False)
                 await context.node.dynamic_config.check_stores(wanted)
@@ -107,28 +107,28 @@ def _alter(
 ) -> HandlerResult:
     if len(request.resources) > RESOURCES_AT_ONCE:
         return _alter_slowly(request, response, is_done_here, context)
-    finished, others = done(_divided(request.resources, is_done_here))
+    finished, others = done(_split_resources(request.resources, is_done_here))
     if not others:
-        return done(_completed(request, response(), finished))
-    answer = context.forward(replace(request, resources=others))
-    return then(answer, lambda answered: done(_completed(request, answered, finished)))
+        return done(_merge_results(request, response(), finished))
+    result = context.forward(replace(request, resources=others))
+    return then(result, lambda completed: done(_merge_results(request, completed, finished)))
 
 
 async def _alter_slowly(
     request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
 ) -> asyncio.Future[Response]:
     clock = context.node.clock
-    finished, others = await result_of(_divided(request.resources, is_done_here), clock)
+    finished, others = await result_of(_split_resources(request.resources, is_done_here), clock)
     forwarded = context.forward(replace(request, resources=others)) if others else None
 
     async def answer() -> Response:
-        answered = response() if forwarded is None else await forwarded
-        return await result_of(_completed(request, answered, finished), clock)
+        completed = response() if forwarded is None else await forwarded
+        return await result_of(_merge_results(request, completed, finished), clock)
 
     return asyncio.get_running_loop().create_task(answer())
 
 
-def _divided(
+def _split_resources(
     resources: Sequence[R], is_done_here: Callable[[R], bool]
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
     """Splits the resources into those that need no controller, by their places in the request and with their errors,
@@ -150,11 +150,11 @@ def _divided(
     return finished, others
 
 
-def _completed(
-    request: Request, answer: Response, finished: Mapping[int, ApiError | None]
+def _merge_results(
+    request: Request, response: Response, finished: Mapping[int, ApiError | None]
 ) -> Generator[None, None, Response]:
     """Adds what was finished here to the controller's answer, in the order of the request."""
-    stored = {(each.resource_type, each.resource_name): each for each in answer.responses}
+    stored = {(each.resource_type, each.resource_name): each for each in response.responses}
     responses = []
     for place, resource in enumerate(request.resources):
         yield
@@ -163,15 +163,15 @@ def _completed(
             continue
         error = finished[place]
         responses.append(
-            type(answer).AlterConfigsResourceResponse(
+            type(response).AlterConfigsResourceResponse(
                 error_code=ErrorCode.NONE if error is None else error.code,
                 error_message=None if error is None else error.message or error.code.message,
                 resource_type=resource.resource_type,
                 resource_name=resource.resource_name,
             )
         )
-    answer.responses = responses
-    return answer
+    response.responses = responses
+    return response
 
 
 def check_kind(resource_type: int) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.described_groups import described_groups
+from broker.api.handlers.group_descriptions import describe_visible_groups
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 
@@ -20,7 +20,7 @@ def handle(request: ConsumerGroupDescribeRequest, context: RequestContext) -> Ha
     if not context.node.groups.settings.serves_consumer_protocol():
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     describe = context.node.groups.consumer.describe
-    return described_groups(
+    return describe_visible_groups(
         request, context, describe, _topics, Group, lambda groups: ConsumerGroupDescribeResponse(groups=groups)
     )
 

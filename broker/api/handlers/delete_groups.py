@@ -28,8 +28,8 @@ def handle(request: DeleteGroupsRequest, context: RequestContext) -> HandlerResu
         refused = [Result(group_id=each, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED) for each in hidden]
     if len(group_ids) > GROUPS_AT_ONCE:
         return _handle_slowly(group_ids, refused, context)
-    answer = context.node.groups.delete_groups(group_ids)
-    return mapped(answer, lambda results: DeleteGroupsResponse(results=results + refused))
+    response = context.node.groups.delete_groups(group_ids)
+    return mapped(response, lambda results: DeleteGroupsResponse(results=results + refused))
 
 
 async def _handle_slowly(

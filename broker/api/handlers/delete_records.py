@@ -22,7 +22,7 @@ from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from protocol.topic_names import is_internal
 
-Answer = DeleteRecordsResponse.DeleteRecordsPartitionResult
+PartitionResult = DeleteRecordsResponse.DeleteRecordsPartitionResult
 
 NO_LOW_WATERMARK: Final = -1
 
@@ -32,9 +32,9 @@ class _Deletion:
 
     __slots__ = ("answer", "offset", "replica")
 
-    def __init__(self, replica: Replica, answer: Answer) -> None:
+    def __init__(self, replica: Replica, response: PartitionResult) -> None:
         self.replica = replica
-        self.answer = answer
+        self.answer = response
         self.offset: int | None = None
 
 
@@ -42,22 +42,22 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
     response = DeleteRecordsResponse()
     deletions: list[_Deletion] = []
     busy: list[asyncio.Future[None]] = []
-    asked = _asked(request)
-    refused = context.refused(Operation.DELETE, ResourceType.TOPIC, asked, str)
-    for topic, offsets in asked.items():
+    requested = _requested_offsets(request)
+    refused = context.refused(Operation.DELETE, ResourceType.TOPIC, requested, str)
+    for topic, offsets in requested.items():
         result = DeleteRecordsResponse.DeleteRecordsTopicResult(name=topic)
         response.topics.append(result)
         for partition, offset in offsets.items():
-            answer = Answer(partition_index=partition, low_watermark=NO_LOW_WATERMARK)
-            result.partitions.append(answer)
+            entry = PartitionResult(partition_index=partition, low_watermark=NO_LOW_WATERMARK)
+            result.partitions.append(entry)
             try:
                 if topic in refused:
                     raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
                 replica = _replica(topic, partition, context)
             except ApiError as error:
-                answer.error_code = error.code
+                entry.error_code = error.code
                 continue
-            deletion = _Deletion(replica, answer)
+            deletion = _Deletion(replica, entry)
             deletions.append(deletion)
             if (waiting := _delete_when_idle(deletion, offset)) is not None:
                 busy.append(waiting)
@@ -66,13 +66,13 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
     return _finish(deletions, request.timeout_ms, response, context)
 
 
-def _asked(request: DeleteRecordsRequest) -> dict[str, dict[int, int]]:
+def _requested_offsets(request: DeleteRecordsRequest) -> dict[str, dict[int, int]]:
     """Returns offsets by partition and topic. What is named twice counts as it was named last."""
-    asked: dict[str, dict[int, int]] = {}
+    requested: dict[str, dict[int, int]] = {}
     for topic in request.topics:
         for each in topic.partitions:
-            asked.setdefault(topic.name, {})[each.partition_index] = each.offset
-    return asked
+            requested.setdefault(topic.name, {})[each.partition_index] = each.offset
+    return requested
 
 
 def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
@@ -101,17 +101,17 @@ def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] 
 
 
 def _delete(deletion: _Deletion, offset: int) -> None:
-    replica, answer = deletion.replica, deletion.answer
+    replica, response = deletion.replica, deletion.answer
     try:
         if replica.is_stopped:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         deletion.offset = replica.delete_records(offset)
-        answer.low_watermark = replica.low_watermark
+        response.low_watermark = replica.low_watermark
     except ApiError as error:
-        answer.error_code = error.code
+        response.error_code = error.code
     except StorageError as error:
         replica.storage_failed(error)
-        answer.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+        response.error_code = ErrorCode.KAFKA_STORAGE_ERROR
 
 
 async def _finish_later(
@@ -149,12 +149,12 @@ def _finish(
 
 def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:
     def set_outcome(code: ErrorCode) -> None:
-        answer = deletion.answer
-        answer.error_code = code
+        response = deletion.answer
+        response.error_code = code
         if code == ErrorCode.NONE:
-            answer.low_watermark = deletion.replica.low_watermark
+            response.low_watermark = deletion.replica.low_watermark
         elif code != ErrorCode.REQUEST_TIMED_OUT:
-            answer.low_watermark = NO_LOW_WATERMARK
+            response.low_watermark = NO_LOW_WATERMARK
 
     return set_outcome
 

@@ -22,7 +22,7 @@ Resource = DescribeAclsResponse.DescribeAclsResource
 
 Pattern: TypeAlias = tuple[int, str, int]
 
-LOOKED_AT_AT_ONCE: Final = 1000
+ACLS_AT_ONCE: Final = 1000
 
 
 def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
@@ -31,15 +31,15 @@ def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
         raise ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer")
     acls, wanted = context.node.metadata.image.acls.acls, AclFilter.of(request)
     if len(acls) > THINGS_AT_ONCE:
-        return _answer_slowly(acls.items(), wanted, context)
+        return _respond_in_slices(acls.items(), wanted, context)
     found = grouped((acl for _, acl in wanted.select(acls.items())), _pattern)
     return _response(_resources(found.items()))
 
 
-async def _answer_slowly(acls: Iterable[Entry], wanted: AclFilter, context: AnyContext) -> EncodedResponse:
+async def _respond_in_slices(acls: Iterable[Entry], wanted: AclFilter, context: AnyContext) -> EncodedResponse:
     """Looks through many ACLs in slices."""
     found: dict[Pattern, list[Acl]] = {}
-    for some in portions(acls, LOOKED_AT_AT_ONCE):
+    for some in portions(acls, ACLS_AT_ONCE):
         for _, acl in wanted.select(some):
             found.setdefault(_pattern(acl), []).append(acl)
         await asyncio.sleep(0)

@@ -14,7 +14,7 @@ from broker.api.handlers.context import AnyContext, HandlerResult
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import ConfigResource, ResourceType
-from broker.security.needs import owner_of_config
+from broker.security.required_acls import owner_of_config
 from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
@@ -37,11 +37,11 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
 
 async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
     """Answers in slices: tools that watch a cluster ask for all topics at once, every few seconds."""
-    answer = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
+    response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
     for resources in slices(request.resources, RESOURCES_AT_ONCE):
         results = [_result(resource, request, context) for resource in resources]
-        await answer.add(DescribeConfigsResponse(results=results), len(results))
-    return answer.encoded()
+        await response.add(DescribeConfigsResponse(results=results), len(results))
+    return response.encoded()
 
 
 def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyContext) -> Result:

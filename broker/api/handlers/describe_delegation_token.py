@@ -29,7 +29,7 @@ def handle(request: DescribeDelegationTokenRequest, context: RequestContext) -> 
         owners = [f"{owner.principal_type}:{owner.principal_name}" for owner in request.owners]
     return DescribeDelegationTokenResponse(
         tokens=[
-            _described(token_id, token, secret, context.api_version)
+            _describe(token_id, token, secret, context.api_version)
             for token_id, token in context.node.metadata.image.delegation_tokens.tokens.items()
             if (owners is None or any(is_concerned(token, owner) for owner in owners))
             and _may_see(token_id, token, context)
@@ -45,7 +45,7 @@ def _may_see(token_id: str, token: DelegationToken, context: RequestContext) -> 
     )
 
 
-def _described(token_id: str, token: DelegationToken, secret: TokenSecret, version: int) -> Described:
+def _describe(token_id: str, token: DelegationToken, secret: TokenSecret, version: int) -> Described:
     kind, name = split_principal(token.owner)
     described = Described(
         principal_type=kind,

@@ -29,7 +29,9 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
             for group in groups:
                 if not group.error_code:
                     group.authorized_operations = context.operations(ResourceType.GROUP, group.group_id)
-        return DescribeGroupsResponse(groups=[_refused(each) for each in request.groups if each in refused] + groups)
+        return DescribeGroupsResponse(
+            groups=[_unauthorized_result(each) for each in request.groups if each in refused] + groups
+        )
 
     def describe(group_ids: Sequence[str]) -> Answer[list[Group]]:
         return context.node.groups.describe_groups(client_of(context), group_ids)
@@ -41,5 +43,5 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else mapped(describe(allowed), respond)
 
 
-def _refused(group_id: str) -> Group:
+def _unauthorized_result(group_id: str) -> Group:
     return Group(group_id=group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)

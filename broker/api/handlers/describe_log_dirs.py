@@ -23,7 +23,7 @@ from storage.log import Log
 Result = DescribeLogDirsResponse.DescribeLogDirsResult
 Topic = DescribeLogDirsResponse.DescribeLogDirsTopic
 Partition = DescribeLogDirsResponse.DescribeLogDirsPartition
-IsAsked = Callable[[TopicPartition], bool]
+PartitionFilter = Callable[[TopicPartition], bool]
 
 LAG_UNKNOWN: Final = -1
 USAGE_VERSION: Final = 4
@@ -32,10 +32,10 @@ CORDONED_VERSION: Final = 5
 
 async def handle(request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
     replicas, version = context.node.replicas, context.api_version
-    asked, turns = _asked(request), TimeSlicer(context.node.clock)
+    requested, turns = _partition_filter(request), TimeSlicer(context.node.clock)
     results: dict[str, Result] = {}
     for path, directory in replicas.directories.directories.items():
-        results[path] = await _result(directory, replicas, asked, turns)
+        results[path] = await _result(directory, replicas, requested, turns)
         if version >= CORDONED_VERSION:
             results[path].is_cordoned = _is_cordoned(path, context)
     if version >= USAGE_VERSION:
@@ -52,21 +52,23 @@ async def handle(request: DescribeLogDirsRequest, context: RequestContext) -> De
     return DescribeLogDirsResponse(results=list(results.values()))
 
 
-def _asked(request: DescribeLogDirsRequest) -> IsAsked:
+def _partition_filter(request: DescribeLogDirsRequest) -> PartitionFilter:
     if request.topics is None:
         return lambda _: True
     named = {(topic.topic, partition) for topic in request.topics for partition in topic.partitions}
     return lambda topic_partition: topic_partition in named
 
 
-async def _result(directory: LogDirectory, replicas: ReplicaManager, is_asked: IsAsked, turns: TimeSlicer) -> Result:
+async def _result(
+    directory: LogDirectory, replicas: ReplicaManager, is_requested: PartitionFilter, turns: TimeSlicer
+) -> Result:
     if not directory.is_online:
         return Result(log_dir=directory.path, error_code=ErrorCode.KAFKA_STORAGE_ERROR)
     topics: dict[str, Topic] = {}
     for logs, is_future in ((replicas.directories.logs, False), (replicas.directories.future_logs, True)):
         for (name, index), log in list(logs.items()):  # Logs may come and go meanwhile.
             await turns.pause()
-            if log.log_dir == directory.path and is_asked(log.topic_partition):
+            if log.log_dir == directory.path and is_requested(log.topic_partition):
                 topic = topics.setdefault(name, Topic(name=name))
                 topic.partitions.append(
                     Partition(

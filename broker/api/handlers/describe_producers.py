@@ -24,25 +24,25 @@ def handle(request: DescribeProducersRequest, context: RequestContext) -> Descri
         topics=[
             DescribeProducersResponse.TopicResponse(
                 name=topic.name,
-                partitions=[_described(topic.name, index, refused, context) for index in topic.partition_indexes],
+                partitions=[_describe(topic.name, index, refused, context) for index in topic.partition_indexes],
             )
             for topic in request.topics
         ]
     )
 
 
-def _described(topic: str, index: int, refused: frozenset[str], context: RequestContext) -> Partition:
+def _describe(topic: str, index: int, refused: frozenset[str], context: RequestContext) -> Partition:
     problem = topic_name_problem(topic)
     if problem is not None:
-        return _refused(index, ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
+        return _error_result(index, ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
     if topic in refused:
-        return _refused(index, ErrorCode.TOPIC_AUTHORIZATION_FAILED, None)
+        return _error_result(index, ErrorCode.TOPIC_AUTHORIZATION_FAILED, None)
     if topic not in context.node.metadata.image.topics.by_name:
-        return _refused(index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, None)
+        return _error_result(index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, None)
     try:
         producers = _producers(context.node.replicas, topic, index)
     except ApiError as error:
-        return _refused(index, error.code, error.message)
+        return _error_result(index, error.code, error.message)
     return Partition(partition_index=index, active_producers=producers)
 
 
@@ -62,5 +62,5 @@ def _producer(entry: ProducerStateEntry) -> Producer:
     )
 
 
-def _refused(index: int, code: ErrorCode, message: str | None) -> Partition:
+def _error_result(index: int, code: ErrorCode, message: str | None) -> Partition:
     return Partition(partition_index=index, error_code=code, error_message=message or code.message)

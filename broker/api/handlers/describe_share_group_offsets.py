@@ -26,7 +26,7 @@ from protocol.messages.describe_share_group_offsets import (
 GROUPS_AT_ONCE: Final = 16
 NO_LAG: Final = -1
 
-Asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup
+GroupRequest = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup
 Group = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup
 Topic = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseTopic
 Partition = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition
@@ -43,22 +43,22 @@ async def _describe(
 ) -> DescribeShareGroupOffsetsResponse:
     groups: list[Group] = []
     for some in slices(request.groups, GROUPS_AT_ONCE):
-        groups += await asyncio.gather(*(_group(asked, context) for asked in some))
+        groups += await asyncio.gather(*(_group(requested, context) for requested in some))
     return DescribeShareGroupOffsetsResponse(groups=groups)
 
 
-async def _group(asked: Asked, context: RequestContext) -> Group:
+async def _group(requested: GroupRequest, context: RequestContext) -> Group:
     try:
         share_requests(context)
-        context.require(Operation.DESCRIBE, ResourceType.GROUP, asked.group_id)
-        if asked.topics is None:
-            topics, refused = await _all_topics(asked.group_id, context), frozenset[str]()
+        context.require(Operation.DESCRIBE, ResourceType.GROUP, requested.group_id)
+        if requested.topics is None:
+            topics, refused = await _all_topics(requested.group_id, context), frozenset[str]()
         else:
-            topics = {topic.topic_name: topic.partitions for topic in asked.topics}
+            topics = {topic.topic_name: topic.partitions for topic in requested.topics}
             refused = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, str)
     except ApiError as error:
-        return Group(group_id=asked.group_id, error_code=error.code, error_message=error.message)
-    return Group(group_id=asked.group_id, topics=await _topics(asked.group_id, topics, refused, context))
+        return Group(group_id=requested.group_id, error_code=error.code, error_message=error.message)
+    return Group(group_id=requested.group_id, topics=await _topics(requested.group_id, topics, refused, context))
 
 
 async def _all_topics(group_id: str, context: RequestContext) -> dict[str, list[int]]:
@@ -87,7 +87,7 @@ async def _topics(
     states = {partition: summaries[key] for partition, key in keys.items()}
     ends = await context.node.end_offsets.of(partition for partition, state in states.items() if _has_lag(state))
 
-    def described(partition: TopicPartition) -> Partition:
+    def describe(partition: TopicPartition) -> Partition:
         is_refused = partition.topic in refused
         state = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED) if is_refused else states.get(partition, StateResult())
         end_offset = ends.get(partition)
@@ -105,7 +105,7 @@ async def _topics(
         Topic(
             topic_name=name,
             topic_id=known[name].id if name in known else ZERO_UUID,
-            partitions=[described(TopicPartition(name, index)) for index in indexes],
+            partitions=[describe(TopicPartition(name, index)) for index in indexes],
         )
         for name, indexes in topics.items()
     ]

@@ -48,11 +48,11 @@ def handle(request: DescribeTopicPartitionsRequest, context: RequestContext) -> 
             break
         topic = image.topics.by_name.get(name)
         if topic is None:
-            response.topics.append(_missing(name, context))
+            response.topics.append(_missing_result(name, context))
             continue
         start = first_partition if name == first_topic else 0
         end = min(len(topic.partitions), start + remaining)
-        response.topics.append(_described(topic, range(start, end), image, context))
+        response.topics.append(_describe(topic, range(start, end), image, context))
         if end < len(topic.partitions):
             response.next_cursor = DescribeTopicPartitionsResponse.Cursor(topic_name=name, partition_index=end)
             break
@@ -61,7 +61,7 @@ def handle(request: DescribeTopicPartitionsRequest, context: RequestContext) -> 
     return response
 
 
-def _missing(name: str, context: RequestContext) -> Topic:
+def _missing_result(name: str, context: RequestContext) -> Topic:
     is_legal = topic_name_problem(name) is None
     return Topic(
         error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if is_legal else ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -71,7 +71,7 @@ def _missing(name: str, context: RequestContext) -> Topic:
     )
 
 
-def _described(topic: TopicImage, indexes: range, image: MetadataImage, context: RequestContext) -> Topic:
+def _describe(topic: TopicImage, indexes: range, image: MetadataImage, context: RequestContext) -> Topic:
     return Topic(
         name=topic.name,
         topic_id=topic.id,

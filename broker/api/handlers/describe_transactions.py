@@ -17,7 +17,10 @@ State = DescribeTransactionsResponse.TransactionState
 def handle(request: DescribeTransactionsRequest, context: RequestContext) -> Answer[DescribeTransactionsResponse]:
     transactions = context.node.transactions
     refused = context.refused(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, request.transactional_ids, str)
-    answers = [_refused(each) if each in refused else transactions.describe(each) for each in request.transactional_ids]
+    responses = [
+        _unauthorized_result(each) if each in refused else transactions.describe(each)
+        for each in request.transactional_ids
+    ]
 
     def respond(states: list[State]) -> DescribeTransactionsResponse:
         for state in states:
@@ -26,8 +29,8 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext) -> Ans
                 state.topics = [topic for topic in state.topics if topic.topic not in hidden]
         return DescribeTransactionsResponse(transaction_states=states)
 
-    return mapped(gathered(answers), respond)
+    return mapped(gathered(responses), respond)
 
 
-def _refused(transactional_id: str) -> State:
+def _unauthorized_result(transactional_id: str) -> State:
     return State(transactional_id=transactional_id, error_code=ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)

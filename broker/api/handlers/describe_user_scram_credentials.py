@@ -32,13 +32,13 @@ _UNKNOWN = "Attempt to describe a user credential that does not exist: "
 
 def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext) -> HandlerResult:
     credentials = context.node.metadata.image.scram.credentials
-    asked = Counter(user.name for user in request.users or ())
-    names: Iterable[str] = asked or (name for key, name in credentials if key == _first_of(name, credentials))
+    requested = Counter(user.name for user in request.users or ())
+    names: Iterable[str] = requested or (name for key, name in credentials if key == _first_of(name, credentials))
 
     def results_of(some: Iterable[str]) -> list[Result]:
-        return [_result(name, asked[name], credentials) for name in some]
+        return [_result(name, requested[name], credentials) for name in some]
 
-    if len(asked or credentials) <= THINGS_AT_ONCE:
+    if len(requested or credentials) <= THINGS_AT_ONCE:
         return _response(results_of(names))
     return answered_in_parts(names, results_of, _response, context.api_version, context.node.clock)
 
@@ -52,8 +52,8 @@ def _response(results: list[Result]) -> DescribeUserScramCredentialsResponse:
     return DescribeUserScramCredentialsResponse(results=results)
 
 
-def _result(name: str, times_asked: int, credentials: Credentials) -> Result:
-    if times_asked > 1:
+def _result(name: str, times_requested: int, credentials: Credentials) -> Result:
+    if times_requested > 1:
         return Result(user=name, error_code=ErrorCode.DUPLICATE_RESOURCE, error_message=_TWICE + name)
     infos = [
         Info(mechanism=mechanism, iterations=credentials[mechanism, name].iterations)

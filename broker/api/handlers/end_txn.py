@@ -27,10 +27,10 @@ def handle(request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResp
             producer_epoch=reply.epoch,
         )
 
-    answer = context.node.transactions.end_transaction(
+    response = context.node.transactions.end_transaction(
         request.transactional_id,
         ProducerIdAndEpoch(request.producer_id, request.producer_epoch),
         request.committed,
         client_version=2 if context.api_version >= EPOCH_BUMP_VERSION else 0,
     )
-    return mapped(answer, respond)
+    return mapped(response, respond)

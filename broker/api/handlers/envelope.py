@@ -20,13 +20,14 @@ from broker.environment.deferred import all_done
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import result_of
 from broker.security.quotas.node_quotas import PERCENT
+from protocol import apis
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from protocol.schema import Message
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
-OF_TOKENS: Final = frozenset({38, 39, 40})
+TOKEN_APIS: Final = frozenset({apis.CREATE_DELEGATION_TOKEN, apis.RENEW_DELEGATION_TOKEN, apis.EXPIRE_DELEGATION_TOKEN})
 """CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken."""
 
 
@@ -40,16 +41,16 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{type(forwarded.request).__name__} is not forwarded")
     begun_s = clock.monotonic()
     refusal = _refusal(forwarded, context)
-    answered = context.node.requests.handle(*forwarded) if refusal is None else _answered(refusal)
+    completed = context.node.requests.handle(*forwarded) if refusal is None else _completed_future(refusal)
     # The time is the client's, although the connection is the broker's.
     spent_s = clock.monotonic() - begun_s
     throttle_ms = context.node.quotas.request.record(*forwarded.origin.client, spent_s * PERCENT)
-    return asyncio.get_running_loop().create_task(_answer(forwarded, answered, throttle_ms, clock))
+    return asyncio.get_running_loop().create_task(_respond(forwarded, completed, throttle_ms, clock))
 
 
 def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
     """Returns the answer to those who may not ask for tokens. Brokers say so as well, but the controller decides."""
-    if forwarded.request.SPEC.key not in OF_TOKENS:
+    if forwarded.request.SPEC.key not in TOKEN_APIS:
         return None
     from broker.api.handlers import delegation_tokens  # few clusters have any
 
@@ -57,17 +58,17 @@ def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message
     return delegation_tokens.refusal(request, forwarded.version, forwarded.origin, context.node.authorizer)
 
 
-def _answered(response: Message) -> asyncio.Future[Message]:
-    answered: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
-    answered.set_result(response)
-    return answered
+def _completed_future(response: Message) -> asyncio.Future[Message]:
+    completed: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
+    completed.set_result(response)
+    return completed
 
 
-async def _answer(
-    forwarded: ForwardedRequest, answered: asyncio.Future[Message], throttle_ms: int, clock: Clock
+async def _respond(
+    forwarded: ForwardedRequest, completed: asyncio.Future[Message], throttle_ms: int, clock: Clock
 ) -> EnvelopeResponse:
-    await all_done([answered])
-    return await result_of(_response(forwarded, answered, throttle_ms), clock)
+    await all_done([completed])
+    return await result_of(_response(forwarded, completed, throttle_ms), clock)
 
 
 def _response(
@@ -86,7 +87,7 @@ def _response(
         code, message = error.code, error.message
     else:
         name = type(forwarded.request).__name__
-        log.error("%s of client %r failed", name, forwarded.origin.client_id, exc_info=error)
+        logger.error("%s of client %r failed", name, forwarded.origin.client_id, exc_info=error)
     if code == ErrorCode.NOT_CONTROLLER:
         return EnvelopeResponse(error_code=code)
     key = forwarded.request.SPEC.key

@@ -20,7 +20,7 @@ from broker.api.handlers.cluster_view import endpoint
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.time_slicing import done, result_of
-from broker.security.needs import REFUSALS
+from broker.security.required_acls import REFUSALS
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
@@ -39,7 +39,7 @@ _RESOURCES: Final = {GROUP: ResourceType.GROUP, TRANSACTION: ResourceType.TRANSA
 _TOPICS: Final = {GROUP: GROUP_METADATA_TOPIC, TRANSACTION: TRANSACTION_STATE_TOPIC, SHARE: SHARE_STATE_TOPIC}
 
 
-class Found(NamedTuple):
+class CoordinatorLocation(NamedTuple):
     error: ErrorCode
     node_id: int = -1
     host: str = ""
@@ -54,31 +54,31 @@ class Coordinator(Protocol):
     def partition_for(self, key: str, /) -> int: ...
 
 
-NOT_AVAILABLE: Final = Found(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+NOT_AVAILABLE: Final = CoordinatorLocation(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 
 def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerResult:
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no coordinators of type {request.key_type}")
     keys = [request.key] if context.api_version < BATCH_VERSION else request.coordinator_keys
-    refused = _refused(request.key_type, keys, context)
+    refused = _denied_keys(request.key_type, keys, context)
     if refused.issuperset(keys) or context.node.auto_topics.serves(_TOPICS[request.key_type]):
-        answer = _answer(request, refused, context)
-        return done(answer) if len(keys) <= KEYS_AT_ONCE else result_of(answer, context.node.clock)
-    return asyncio.ensure_future(_answer_with_topic(request, refused, context))
+        response = _respond(request, refused, context)
+        return done(response) if len(keys) <= KEYS_AT_ONCE else result_of(response, context.node.clock)
+    return asyncio.ensure_future(_respond_after_topic_creation(request, refused, context))
 
 
-async def _answer_with_topic(
+async def _respond_after_topic_creation(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> FindCoordinatorResponse:
     """When there are coordinators, or it takes too long."""
     topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
-    return await result_of(_answer(request, refused, context), context.node.clock)
+    return await result_of(_respond(request, refused, context), context.node.clock)
 
 
-def _refused(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
+def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
     """Returns the keys that the sender may not ask for, or that name no share partition."""
     if key_type != SHARE:
         return context.refused(Operation.DESCRIBE, _RESOURCES[key_type], keys, str)
@@ -102,7 +102,7 @@ def _coordinator(key_type: int, context: RequestContext) -> Coordinator:
     return context.node.groups if key_type == GROUP else context.node.transactions
 
 
-def _answer(
+def _respond(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> Generator[None, None, FindCoordinatorResponse]:
     if context.api_version < BATCH_VERSION:
@@ -131,9 +131,9 @@ def _answer(
     return FindCoordinatorResponse(coordinators=coordinators)
 
 
-def _find(key_type: int, key: str, refused: frozenset[str], context: RequestContext) -> Found:
+def _find(key_type: int, key: str, refused: frozenset[str], context: RequestContext) -> CoordinatorLocation:
     if key in refused:
-        return Found(ErrorCode.INVALID_REQUEST if key_type == SHARE else REFUSALS[_RESOURCES[key_type]])
+        return CoordinatorLocation(ErrorCode.INVALID_REQUEST if key_type == SHARE else REFUSALS[_RESOURCES[key_type]])
     if key_type == SHARE:
         key = _share_key(key) or key
     node = context.node
@@ -147,4 +147,4 @@ def _find(key_type: int, key: str, refused: frozenset[str], context: RequestCont
     leader = endpoint(node.metadata.image, partition.leader, context.listener_name)
     if leader is None:
         return NOT_AVAILABLE
-    return Found(ErrorCode.NONE, partition.leader, leader.host, leader.port)
+    return CoordinatorLocation(ErrorCode.NONE, partition.leader, leader.host, leader.port)

@@ -78,11 +78,11 @@ def _begin(request: InitProducerIdRequest, context: RequestContext) -> Answer[In
             producer_epoch=reply.epoch,
         )
 
-    answer = context.node.transactions.init_producer_id(
+    response = context.node.transactions.init_producer_id(
         request.transactional_id,
         request.transaction_timeout_ms,
         expected,
         is_two_phase_commit=request.enable2_pc,
         keeps_prepared=request.keep_prepared_txn,
     )
-    return mapped(answer, respond)
+    return mapped(response, respond)

@@ -29,13 +29,13 @@ LISTED = (
 def handle(request: ListConfigResourcesRequest, context: RequestContext) -> ListConfigResourcesResponse:
     version = context.api_version
     known = frozenset({ResourceType.CLIENT_METRICS}) if version == 0 else ResourceType.ALL
-    asked = frozenset(request.resource_types) or known
-    if not asked <= known:
+    requested = frozenset(request.resource_types) or known
+    if not requested <= known:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     image = context.node.metadata.image
     resources = []
     for resource_type in LISTED:
-        if resource_type in asked:
+        if resource_type in requested:
             for name in _names(resource_type, image, context.listener_name):
                 resource = Resource(resource_name=name)
                 if version >= 1:

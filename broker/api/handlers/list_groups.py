@@ -11,16 +11,16 @@ from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 
 def handle(request: ListGroupsRequest, context: RequestContext) -> Answer[ListGroupsResponse]:
-    answer = context.node.groups.list_groups(request)
+    result = context.node.groups.list_groups(request)
     if context.allows(Operation.DESCRIBE, ResourceType.CLUSTER, log=False):
-        return answer
+        return result
 
     def respond(response: ListGroupsResponse) -> ListGroupsResponse:
         hidden = context.refused(Operation.DESCRIBE, ResourceType.GROUP, response.groups, _group_id, log=False)
         response.groups = [group for group in response.groups if group.group_id not in hidden]
         return response
 
-    return mapped(answer, respond)
+    return mapped(result, respond)
 
 
 def _group_id(group: ListGroupsResponse.ListedGroup) -> str:

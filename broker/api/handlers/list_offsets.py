@@ -32,7 +32,7 @@ from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from storage.log import NO_TIMESTAMP, TimestampAndOffset
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 LATEST: Final = -1
 EARLIEST: Final = -2
@@ -59,16 +59,16 @@ SEARCHES_AT_ONCE: Final = 100
 LEADER_EPOCH_VERSION: Final = 4
 OFFSET_NOT_AVAILABLE_VERSION: Final = 5
 
-Asked = ListOffsetsRequest.ListOffsetsPartition
-Answer = ListOffsetsResponse.ListOffsetsPartitionResponse
+PartitionRequest = ListOffsetsRequest.ListOffsetsPartition
+PartitionResult = ListOffsetsResponse.ListOffsetsPartitionResponse
 
 
 class _Search(NamedTuple):
     """A look-up that reads from disk, and the answer that waits for it."""
 
     replica: Replica
-    asked: Asked
-    answer: Answer
+    asked: PartitionRequest
+    answer: PartitionResult
     end_offset: int
     """What may be told lies below."""
     is_behind: bool
@@ -76,27 +76,27 @@ class _Search(NamedTuple):
 
 def handle(request: ListOffsetsRequest, context: RequestContext) -> HandlerResult:
     refused = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.topics, attrgetter("name"))
-    answers = _Answers(request, refused, context)
+    responses = _OffsetResults(request, refused, context)
     if sum([len(topic.partitions) for topic in request.topics]) > PARTITIONS_AT_ONCE:
-        return _handle_slowly(answers, context)
+        return _handle_slowly(responses, context)
     for topic in request.topics:
-        answers.add(topic)
-    return _search_all(answers, context) if answers.searches else answers.response
+        responses.add(topic)
+    return _search_all(responses, context) if responses.searches else responses.response
 
 
-async def _handle_slowly(answers: _Answers, context: RequestContext) -> ListOffsetsResponse:
+async def _handle_slowly(responses: _OffsetResults, context: RequestContext) -> ListOffsetsResponse:
     """Answers in slices: tools that watch lag ask for all partitions at once, every few seconds."""
     count = 0
-    for topic in answers.request.topics:
-        answers.add(topic)
+    for topic in responses.request.topics:
+        responses.add(topic)
         count += len(topic.partitions)
         if count > PARTITIONS_AT_ONCE:
             count = 0
             await asyncio.sleep(0)
-    return await _search_all(answers, context)
+    return await _search_all(responses, context)
 
 
-class _Answers:
+class _OffsetResults:
     """What is known from memory, and what is still to be searched."""
 
     def __init__(self, request: ListOffsetsRequest, refused: frozenset[str], context: RequestContext) -> None:
@@ -106,7 +106,7 @@ class _Answers:
         self._refused = refused
         self._context = context
         self._counts = Counter(
-            (topic.name, asked.partition_index) for topic in request.topics for asked in topic.partitions
+            (topic.name, requested.partition_index) for topic in request.topics for requested in topic.partitions
         )
 
     def add(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> None:
@@ -114,41 +114,44 @@ class _Answers:
             self._refuse(topic)
             return
         counts, version = self._counts, self._context.api_version
-        answers = []
-        for asked in topic.partitions:
-            if counts[topic.name, asked.partition_index] == 0:
+        responses = []
+        for requested in topic.partitions:
+            if counts[topic.name, requested.partition_index] == 0:
                 continue  # a duplicate, answered at its first mention
-            answer = Answer(partition_index=asked.partition_index)
-            answers.append(answer)
+            response = PartitionResult(partition_index=requested.partition_index)
+            responses.append(response)
             try:
-                if counts[topic.name, asked.partition_index] > 1:
-                    counts[topic.name, asked.partition_index] = 0
+                if counts[topic.name, requested.partition_index] > 1:
+                    counts[topic.name, requested.partition_index] = 0
                     raise ApiError(ErrorCode.INVALID_REQUEST)
-                if asked.timestamp < 0 and version < _SINCE_VERSION.get(asked.timestamp, version + 1):
+                if requested.timestamp < 0 and version < _SINCE_VERSION.get(requested.timestamp, version + 1):
                     raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
-                replica = self._context.node.replicas.replica(topic.name, asked.partition_index)
-                search = _look_up(replica, self.request, asked, answer, version)
+                replica = self._context.node.replicas.replica(topic.name, requested.partition_index)
+                search = _look_up(replica, self.request, requested, response, version)
                 if search is not None:
                     self.searches.append(search)
             except ApiError as error:
-                answer.error_code = _code(error.code, version)
-        if answers:
+                response.error_code = _code(error.code, version)
+        if responses:
             self.response.topics.append(
-                ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=answers)
+                ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=responses)
             )
 
     def _refuse(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> None:
         code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        answers = [Answer(partition_index=asked.partition_index, error_code=code) for asked in topic.partitions]
-        self.response.topics.append(ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=answers))
+        responses = [
+            PartitionResult(partition_index=requested.partition_index, error_code=code)
+            for requested in topic.partitions
+        ]
+        self.response.topics.append(ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=responses))
 
 
 def _look_up(
-    replica: Replica, request: ListOffsetsRequest, asked: Asked, answer: Answer, version: int
+    replica: Replica, request: ListOffsetsRequest, requested: PartitionRequest, response: PartitionResult, version: int
 ) -> _Search | None:
     """Fills in the answer from memory, or returns what to search."""
-    timestamp = asked.timestamp
-    replica.check_epoch(asked.current_leader_epoch, leader_only=request.replica_id != DEBUGGING_ID)
+    timestamp = requested.timestamp
+    replica.check_epoch(requested.current_leader_epoch, leader_only=request.replica_id != DEBUGGING_ID)
     is_client = request.replica_id == CONSUMER_ID
     replica_log = replica.log
     if not is_client:
@@ -163,20 +166,20 @@ def _look_up(
         case -1:
             if is_behind:
                 raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
-            _fill(answer, TimestampAndOffset(NO_TIMESTAMP, end_offset, replica.state.leader_epoch), version)
+            _fill(response, TimestampAndOffset(NO_TIMESTAMP, end_offset, replica.state.leader_epoch), version)
         case -2 | -4:
-            _fill(answer, replica_log.earliest_offset(), version)
+            _fill(response, replica_log.earliest_offset(), version)
         case -5 | -6:
-            _fill(answer, _NOTHING_TIERED, version)
+            _fill(response, _NOTHING_TIERED, version)
         case _:
-            return _Search(replica, asked, answer, end_offset, is_behind)
+            return _Search(replica, requested, response, end_offset, is_behind)
     return None
 
 
-async def _search_all(answers: _Answers, context: RequestContext) -> ListOffsetsResponse:
-    for searches in slices(answers.searches, SEARCHES_AT_ONCE):
+async def _search_all(responses: _OffsetResults, context: RequestContext) -> ListOffsetsResponse:
+    for searches in slices(responses.searches, SEARCHES_AT_ONCE):
         await _search_some(searches, context)
-    return answers.response
+    return responses.response
 
 
 async def _search_some(searches: Sequence[_Search], context: RequestContext) -> None:
@@ -194,7 +197,7 @@ async def _search_some(searches: Sequence[_Search], context: RequestContext) -> 
             search.replica.storage_failed(error)
             search.answer.error_code = ErrorCode.KAFKA_STORAGE_ERROR
         except Exception:
-            log.exception("no offset of %s for %d", search.replica.topic_partition, search.asked.timestamp)
+            logger.exception("no offset of %s for %d", search.replica.topic_partition, search.asked.timestamp)
             search.answer.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
 
 
@@ -212,11 +215,11 @@ def _fill_found(search: _Search, found: TimestampAndOffset | None, version: int)
         raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
 
 
-def _fill(answer: Answer, found: TimestampAndOffset, version: int) -> None:
-    answer.timestamp = found.timestamp
-    answer.offset = found.offset
+def _fill(response: PartitionResult, found: TimestampAndOffset, version: int) -> None:
+    response.timestamp = found.timestamp
+    response.offset = found.offset
     if found.leader_epoch is not None and version >= LEADER_EPOCH_VERSION:
-        answer.leader_epoch = found.leader_epoch
+        response.leader_epoch = found.leader_epoch
 
 
 def _code(code: ErrorCode, version: int) -> ErrorCode:

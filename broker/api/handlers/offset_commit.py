@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from broker.api.handlers.committed_topics import merged, sort_out
+from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.offset_errors import commit_error
@@ -21,11 +21,11 @@ TOPIC_ID_VERSION: Final = 10
 
 
 def handle(request: OffsetCommitRequest, context: RequestContext) -> Answer[OffsetCommitResponse]:
-    accepted, others = sort_out(request.topics, context, by_id=context.api_version >= TOPIC_ID_VERSION)
+    accepted, others = split_committable(request.topics, context, by_id=context.api_version >= TOPIC_ID_VERSION)
     refused = [
-        answer for topic, error in others for answer in commit_error(OffsetCommitRequest(topics=[topic]), error).topics
+        result for topic, error in others for result in commit_error(OffsetCommitRequest(topics=[topic]), error).topics
     ]
     if not accepted:
-        return OffsetCommitResponse(topics=merged(refused, ()))
-    answer = context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
-    return mapped(answer, lambda response: OffsetCommitResponse(topics=merged(refused, response.topics)))
+        return OffsetCommitResponse(topics=merge_results(refused, ()))
+    result = context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
+    return mapped(result, lambda response: OffsetCommitResponse(topics=merge_results(refused, response.topics)))

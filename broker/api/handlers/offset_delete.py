@@ -23,7 +23,7 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> Answer[Offs
     for topic in request.topics:
         if topic.name in hidden:
             indexes = [each.partition_index for each in topic.partitions]
-            refused.append(_refused(topic.name, indexes, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+            refused.append(_error_result(topic.name, indexes, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
             continue
         image = topics.get(topic.name)
         existing = {} if image is None else image.partitions
@@ -33,12 +33,12 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> Answer[Offs
             known.append(RequestTopic(name=topic.name, partitions=present))
         if missing:
             indexes = [each.partition_index for each in missing]
-            refused.append(_refused(topic.name, indexes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-    answer = context.node.groups.delete_offsets(OffsetDeleteRequest(group_id=request.group_id, topics=known))
-    return mapped(answer, lambda response: _with_refused(response, refused))
+            refused.append(_error_result(topic.name, indexes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+    result = context.node.groups.delete_offsets(OffsetDeleteRequest(group_id=request.group_id, topics=known))
+    return mapped(result, lambda response: _with_refused(response, refused))
 
 
-def _refused(name: str, indexes: list[int], error: ErrorCode) -> ResponseTopic:
+def _error_result(name: str, indexes: list[int], error: ErrorCode) -> ResponseTopic:
     return ResponseTopic(
         name=name,
         partitions=[

@@ -39,8 +39,8 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
     if len(request.groups) > GROUPS_AT_ONCE:
         return _handle_slowly(request, context)
     if context.api_version >= BATCH_VERSION:
-        answers = [_fetch(group, request.require_stable, context) for group in request.groups]
-        return mapped(gathered(answers), lambda groups: OffsetFetchResponse(groups=groups))
+        responses = [_fetch(group, request.require_stable, context) for group in request.groups]
+        return mapped(gathered(responses), lambda groups: OffsetFetchResponse(groups=groups))
     topics = None
     if request.topics is not None:
         topics = [RequestTopic(name=each.name, partition_indexes=each.partition_indexes) for each in request.topics]
@@ -52,8 +52,8 @@ async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -
     """Answers in slices: tools that watch lag ask for all groups at once, every few seconds."""
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
-        answers = gathered([_fetch(group, request.require_stable, context) for group in groups])
-        found = await answers if isinstance(answers, asyncio.Future) else answers
+        responses = gathered([_fetch(group, request.require_stable, context) for group in groups])
+        found = await responses if isinstance(responses, asyncio.Future) else responses
         await response.add(OffsetFetchResponse(groups=found), len(found))
     return response.encoded()
 
@@ -66,7 +66,7 @@ def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -
     refused: list[ResponseTopic] = []
     if group.topics is not None and uses_ids:
         unknown = ErrorCode.UNKNOWN_TOPIC_ID
-        refused = [_refused(topic, unknown) for topic in group.topics if topic.topic_id not in topics.by_id]
+        refused = [_error_result(topic, unknown) for topic in group.topics if topic.topic_id not in topics.by_id]
         known = [
             RequestTopic(
                 name=topics.by_id[topic.topic_id].name,
@@ -79,17 +79,17 @@ def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -
         group = replace(group, topics=known)
     is_all = group.topics is None
     if group.topics is not None:
-        hidden = _hidden(group.topics, context)
+        hidden = _unauthorized_topics(group.topics, context)
         if hidden:
             forbidden = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-            refused += [_refused(topic, forbidden, uses_ids) for topic in group.topics if topic.name in hidden]
+            refused += [_error_result(topic, forbidden, uses_ids) for topic in group.topics if topic.name in hidden]
             left = [topic for topic in group.topics if topic.name not in hidden]
             group = replace(group, topics=left)
 
     def respond(response: ResponseGroup) -> ResponseGroup:
         if response.error_code:
             return response
-        if is_all and (hidden := _hidden(response.topics, context)):
+        if is_all and (hidden := _unauthorized_topics(response.topics, context)):
             response.topics = [topic for topic in response.topics if topic.name not in hidden]
         if is_all and uses_ids:
             response.topics = _with_ids(response.topics, topics)
@@ -99,11 +99,11 @@ def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -
     return mapped(context.node.groups.fetch_offsets(client_of(context), group, require_stable), respond)
 
 
-def _hidden(topics: Iterable[RequestTopic | ResponseTopic], context: RequestContext) -> frozenset[str]:
+def _unauthorized_topics(topics: Iterable[RequestTopic | ResponseTopic], context: RequestContext) -> frozenset[str]:
     return context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, lambda topic: topic.name)
 
 
-def _refused(topic: RequestTopic, code: ErrorCode, uses_ids: bool = True) -> ResponseTopic:
+def _error_result(topic: RequestTopic, code: ErrorCode, uses_ids: bool = True) -> ResponseTopic:
     return ResponseTopic(
         name="" if uses_ids else topic.name,
         topic_id=topic.topic_id,

@@ -13,8 +13,8 @@ from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
 
-Asked = OffsetForLeaderEpochRequest.OffsetForLeaderPartition
-Answer = OffsetForLeaderEpochResponse.EpochEndOffset
+PartitionRequest = OffsetForLeaderEpochRequest.OffsetForLeaderPartition
+PartitionResult = OffsetForLeaderEpochResponse.EpochEndOffset
 
 
 def handle(request: OffsetForLeaderEpochRequest, context: RequestContext) -> OffsetForLeaderEpochResponse:
@@ -26,8 +26,10 @@ def handle(request: OffsetForLeaderEpochRequest, context: RequestContext) -> Off
             OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult(
                 topic=topic.topic,
                 partitions=[
-                    _refused(asked) if topic.topic in refused else _answer(context.node.replicas, topic.topic, asked)
-                    for asked in topic.partitions
+                    _unauthorized_result(requested)
+                    if topic.topic in refused
+                    else _find_end_offset(context.node.replicas, topic.topic, requested)
+                    for requested in topic.partitions
                 ],
             )
             for topic in request.topics
@@ -35,15 +37,15 @@ def handle(request: OffsetForLeaderEpochRequest, context: RequestContext) -> Off
     )
 
 
-def _refused(asked: Asked) -> Answer:
-    return Answer(partition=asked.partition, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+def _unauthorized_result(requested: PartitionRequest) -> PartitionResult:
+    return PartitionResult(partition=requested.partition, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
-def _answer(replicas: ReplicaManager, topic: str, asked: Asked) -> Answer:
+def _find_end_offset(replicas: ReplicaManager, topic: str, requested: PartitionRequest) -> PartitionResult:
     try:
-        replica = replicas.replica(topic, asked.partition)
-        replica.check_epoch(asked.current_leader_epoch, leader_only=True)
+        replica = replicas.replica(topic, requested.partition)
+        replica.check_epoch(requested.current_leader_epoch, leader_only=True)
     except ApiError as error:
-        return Answer(partition=asked.partition, error_code=error.code)
-    end = replica.end_offset_for_epoch(asked.leader_epoch)
-    return Answer(partition=asked.partition, leader_epoch=end.epoch, end_offset=end.offset)
+        return PartitionResult(partition=requested.partition, error_code=error.code)
+    end = replica.end_offset_for_epoch(requested.leader_epoch)
+    return PartitionResult(partition=requested.partition, leader_epoch=end.epoch, end_offset=end.offset)

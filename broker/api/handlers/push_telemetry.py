@@ -12,10 +12,10 @@ from broker.api.handlers.context import RequestContext
 from broker.api.handlers.get_telemetry_subscriptions import attributes_of, telemetry_of
 from broker.telemetry.otlp import Point, read_points
 from broker.telemetry.pushed_metrics import POINTS_MAX
-from broker.telemetry.subscriptions import Push
+from broker.telemetry.subscriptions import PushRequest
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetryResponse
-from protocol.records.compression import DecompressesToTooMuch, decompress
+from protocol.records.compression import DecompressionLimitError, decompress
 
 LANE: Final = "telemetry"
 """One thread: metrics of clients may wait for each other, and nothing else waits for them."""
@@ -24,13 +24,13 @@ _LABELS: Final = ("client_id", "client_instance_id", "client_software_name", "cl
 
 async def handle(request: PushTelemetryRequest, context: RequestContext) -> PushTelemetryResponse:
     subscriptions, metrics = telemetry_of(context)
-    push = Push(request.subscription_id, request.compression_type, len(request.metrics), request.terminating)
+    push = PushRequest(request.subscription_id, request.compression_type, len(request.metrics), request.terminating)
     instance = subscriptions.push(request.client_instance_id, push, attributes_of(context))
     if request.metrics:
         lane = context.node.executor.lane(LANE)
         try:
             points = await lane.run(_read, push.compression_type, request.metrics, subscriptions.max_bytes)
-        except DecompressesToTooMuch as error:
+        except DecompressionLimitError as error:
             instance.last_error = ErrorCode.TELEMETRY_TOO_LARGE
             raise ApiError(ErrorCode.TELEMETRY_TOO_LARGE, str(error)) from None
         except DecodeError as error:

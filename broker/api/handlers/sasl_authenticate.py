@@ -10,7 +10,7 @@ from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from broker.api.handlers.context import AnyContext
-from broker.network.server.outcome import CloseConnection
+from broker.network.server.outcome import CloseConnectionError
 from protocol.errors import ErrorCode
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 
@@ -28,30 +28,32 @@ def handle(
             error_code=ErrorCode.ILLEGAL_SASL_STATE,
             error_message=f"no login is under way on listener {context.listener_name}",
         )
-    if not login.has_shaken:
-        raise CloseConnection("a login without a handshake")
+    if not login.has_handshake:
+        raise CloseConnectionError("a login without a handshake")
 
     def attempt() -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
-        return _answer(login, request, context)
+        return _authenticate(login, request, context)
 
     return connection.decide(attempt)
 
 
-def _answer(
+def _authenticate(
     login: Login, request: SaslAuthenticateRequest, context: AnyContext
 ) -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
-    from broker.security.login import LoginFailed  # an open node does without it
+    from broker.security.login import LoginFailedError  # an open node does without it
 
     connection = context.connection
     try:
-        answer = login.authenticate(request.auth_bytes)
-    except LoginFailed as failure:
-        response = SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=failure.told)
+        result = login.authenticate(request.auth_bytes)
+    except LoginFailedError as failure:
+        response = SaslAuthenticateResponse(
+            error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=failure.client_message
+        )
         return connection.refuse_login(str(failure), response)
-    response = SaslAuthenticateResponse(error_message=None, auth_bytes=answer.token)
-    if answer.session is not None:
+    response = SaslAuthenticateResponse(error_message=None, auth_bytes=result.token)
+    if result.session is not None:
         can_renew = context.api_version >= 1
-        connection.admit(answer.session, can_renew=can_renew)
+        connection.admit(result.session, can_renew=can_renew)
         if can_renew:
-            response.session_lifetime_ms = answer.lifetime_ms
+            response.session_lifetime_ms = result.lifetime_ms
     return response

@@ -18,7 +18,7 @@ def handle(
     request: SaslHandshakeRequest, context: AnyContext
 ) -> SaslHandshakeResponse | Coroutine[Any, Any, SaslHandshakeResponse]:
     connection = context.connection
-    login = connection.authentication or connection.renew_login()
+    login = connection.authentication or connection.begin_reauthentication()
     if login is None:
         return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
     code = login.handshake(request.mechanism, context.api_version)

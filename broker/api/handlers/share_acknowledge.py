@@ -26,11 +26,11 @@ def handle(request: ShareAcknowledgeRequest, context: RequestContext) -> Handler
 
 
 def _response(session: ShareSession, errors: Errors, context: RequestContext) -> ShareAcknowledgeResponse:
-    answers = {}
+    responses = {}
     for partition_id, error in errors.items():
-        data = answers[partition_id] = ShareAcknowledgeResponse.PartitionData(partition_index=partition_id[1])
+        data = responses[partition_id] = ShareAcknowledgeResponse.PartitionData(partition_index=partition_id[1])
         if error is not None:
             data.error_code, data.error_message = error.code, error.message
     response = ShareAcknowledgeResponse(acquisition_lock_timeout_ms=session.group.settings.lock_duration_ms)
-    fill_in(response, ShareAcknowledgeResponse.ShareAcknowledgeTopicResponse, answers, context)
+    fill_in(response, ShareAcknowledgeResponse.ShareAcknowledgeTopicResponse, responses, context)
     return response

@@ -35,7 +35,7 @@ def handle(request: ShareFetchRequest, context: RequestContext) -> HandlerResult
     elif (opened := manager.open_session(group_id, member_id, context.connection)) is not None:
         session = opened
     else:
-        return _refused_later(request.max_wait_ms)
+        return _refuse_after_wait(request.max_wait_ms)
     if epoch != FINAL_EPOCH:
         session.update(
             [(topic.topic_id, each.partition_index) for topic in request.topics for each in topic.partitions],
@@ -58,13 +58,13 @@ def _check(request: ShareFetchRequest) -> None:
         raise ApiError(ErrorCode.INVALID_REQUEST)
 
 
-def _refused_later(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
+def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
     """Members ask again at once after this refusal, so it takes as long as an empty fetch."""
-    answer: Deferred[ShareFetchResponse] = Deferred()
+    response: Deferred[ShareFetchResponse] = Deferred()
     refusal = ShareFetchResponse(error_code=ErrorCode.SHARE_SESSION_LIMIT_REACHED)
-    timer = asyncio.get_running_loop().call_later(max(max_wait_ms, 0) / 1000, answer.give, refusal)
-    answer.add_done_callback(lambda _: timer.cancel())
-    return answer
+    timer = asyncio.get_running_loop().call_later(max(max_wait_ms, 0) / 1000, response.give, refusal)
+    response.add_done_callback(lambda _: timer.cancel())
+    return response
 
 
 def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestContext) -> ShareFetch:
@@ -98,30 +98,30 @@ def _when_both(acknowledged: Acknowledgements, fetch: ShareFetch | None) -> Defe
 def _response(
     session: ShareSession, acknowledged: Acknowledgements, fetch: ShareFetch | None, context: RequestContext
 ) -> ShareFetchResponse:
-    answers = {} if fetch is None else _news(session, fetch)
+    responses = {} if fetch is None else _changed_partitions(session, fetch)
     for partition_id, error in acknowledged.errors.items():
-        data = answers.get(partition_id)
+        data = responses.get(partition_id)
         if data is None:
-            data = answers[partition_id] = PartitionData(partition_index=partition_id[1])
+            data = responses[partition_id] = PartitionData(partition_index=partition_id[1])
         if error is not None:
             data.acknowledge_error_code, data.acknowledge_error_message = error.code, error.message
     response = ShareFetchResponse(acquisition_lock_timeout_ms=session.group.settings.lock_duration_ms)
-    fill_in(response, ShareFetchResponse.ShareFetchableTopicResponse, answers, context)
+    fill_in(response, ShareFetchResponse.ShareFetchableTopicResponse, responses, context)
     if context.charges is not None and not context.charges.is_exempt:
         response.throttle_time_ms = context.charges.delivered(0 if fetch is None else fetch.size)
     return response
 
 
-def _news(session: ShareSession, fetch: ShareFetch) -> Answers:
+def _changed_partitions(session: ShareSession, fetch: ShareFetch) -> Answers:
     """Returns the partitions with records or errors, and those that are new to the session or well again."""
     fetch.result()  # Raises what went wrong while it waited.
-    answers, entries = fetch.answers, session.partitions
+    responses, entries = fetch.answers, session.partitions
     for partition in fetch.partitions:
         partition_id = partition.key.topic_id, partition.key.partition
         entry = entries.get(partition_id)
         if entry is not None and entry.must_tell and partition.is_loaded:
-            answers.setdefault(partition_id, PartitionData(partition_index=partition_id[1]))
-    for partition_id, data in answers.items():
+            responses.setdefault(partition_id, PartitionData(partition_index=partition_id[1]))
+    for partition_id, data in responses.items():
         if partition_id in entries:
             entries[partition_id].must_tell = data.error_code != ErrorCode.NONE
-    return answers
+    return responses

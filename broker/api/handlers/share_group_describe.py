@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.described_groups import described_groups
+from broker.api.handlers.group_descriptions import describe_visible_groups
 from broker.api.handlers.group_requests import share_requests
 from protocol.messages.share_group_describe import ShareGroupDescribeRequest, ShareGroupDescribeResponse
 
@@ -14,7 +14,7 @@ Group = ShareGroupDescribeResponse.DescribedGroup
 
 def handle(request: ShareGroupDescribeRequest, context: RequestContext) -> HandlerResult:
     describe = share_requests(context).describe
-    return described_groups(
+    return describe_visible_groups(
         request, context, describe, _topics, Group, lambda groups: ShareGroupDescribeResponse(groups=groups)
     )
 

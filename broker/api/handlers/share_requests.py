@@ -46,11 +46,11 @@ def acknowledge(request: ShareRequest, session: ShareSession, context: RequestCo
     """Applies the acknowledgements of a request. The last request of a session then closes it."""
     outcome, topics = Acknowledgements(), context.node.metadata.image.topics.by_id
     has_any = has_acknowledgements(request)
-    for asked in request.topics if has_any or isinstance(request, ShareAcknowledgeRequest) else ():
-        topic = topics.get(asked.topic_id)
+    for requested in request.topics if has_any or isinstance(request, ShareAcknowledgeRequest) else ():
+        topic = topics.get(requested.topic_id)
         is_allowed = topic is not None and context.allows(Operation.READ, ResourceType.TOPIC, topic.name)
-        for partition in asked.partitions:
-            partition_id, batches = (asked.topic_id, partition.partition_index), partition.acknowledgement_batches
+        for partition in requested.partitions:
+            partition_id, batches = (requested.topic_id, partition.partition_index), partition.acknowledgement_batches
             if topic is None:
                 outcome.errors[partition_id] = ApiError(ErrorCode.UNKNOWN_TOPIC_ID)
             elif not are_well_formed(batches, may_renew=request.is_renew_ack):
@@ -70,11 +70,11 @@ def acknowledge(request: ShareRequest, session: ShareSession, context: RequestCo
     return outcome
 
 
-def fill_in(response: Any, topic_class: Any, answers: dict[PartitionId, Any], context: RequestContext) -> None:
+def fill_in(response: Any, topic_class: Any, responses: dict[PartitionId, Any], context: RequestContext) -> None:
     """Puts the partitions into a response of either API, and names the leaders of those that have moved."""
     topics: dict[Uuid, Any] = {}
     leaders = None
-    for (topic_id, partition), data in answers.items():
+    for (topic_id, partition), data in responses.items():
         if topic_id in topics:
             topics[topic_id].partitions.append(data)
         else:

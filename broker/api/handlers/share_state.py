@@ -23,7 +23,7 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
         return response_of(context.api_key, ())
     results = {key: StateResult() for key, _ in calls}
     open_count = len(calls)
-    answer = Deferred[Message]()
+    response = Deferred[Message]()
 
     def take(key: SharePartitionKey, result: StateResult) -> None:
         """A key has one result, which stands for all its calls. So an error stays."""
@@ -32,8 +32,8 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
         if not results[key].error:
             results[key] = result
         if not open_count:
-            answer.give(response_of(context.api_key, results.items()))
+            response.give(response_of(context.api_key, results.items()))
 
     for key, call in calls:
         context.node.share_coordinator.call(key, call, partial(take, key))
-    return answer_of(answer)
+    return answer_of(response)

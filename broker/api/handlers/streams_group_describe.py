@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.described_groups import described_groups
+from broker.api.handlers.group_descriptions import describe_visible_groups
 from broker.coordinator.groups.streams.description import DescribedGroup
 from broker.coordinator.groups.streams.topology import topics_named
 from protocol.errors import ApiError, ErrorCode
@@ -30,7 +30,7 @@ def handle(request: StreamsGroupDescribeRequest, context: RequestContext) -> Han
         return StreamsGroupDescribeResponse(groups=groups)
 
     describe = context.node.groups.streams.describe
-    return described_groups(request, context, describe, _topics, DescribedGroup, response_of)
+    return describe_visible_groups(request, context, describe, _topics, DescribedGroup, response_of)
 
 
 def _topics(group: DescribedGroup) -> Iterator[str]:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from broker.api.handlers.committed_topics import merged, sort_out
+from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.offset_errors import txn_commit_error
 from broker.coordinator.runtime.results import Answer, mapped
@@ -40,28 +40,28 @@ def handle(
     request: TxnOffsetCommitRequest, context: RequestContext
 ) -> Answer[TxnOffsetCommitResponse] | Coroutine[Any, Any, Answer[TxnOffsetCommitResponse]]:
     version = context.api_version
-    accepted, others = sort_out(request.topics, context, by_id=version >= TOPIC_ID_VERSION)
+    accepted, others = split_committable(request.topics, context, by_id=version >= TOPIC_ID_VERSION)
     refused = [
-        answer
+        response
         for topic, error in others
-        for answer in txn_commit_error(TxnOffsetCommitRequest(topics=[topic]), error).topics
+        for response in txn_commit_error(TxnOffsetCommitRequest(topics=[topic]), error).topics
     ]
     if not accepted:
-        return TxnOffsetCommitResponse(topics=merged(refused, ()))
+        return TxnOffsetCommitResponse(topics=merge_results(refused, ()))
 
     def respond(committed: TxnOffsetCommitResponse) -> TxnOffsetCommitResponse:
         if version < TOPIC_ID_VERSION:
             _replace_later_errors(committed, version)
-        return TxnOffsetCommitResponse(topics=merged(refused, committed.topics))
+        return TxnOffsetCommitResponse(topics=merge_results(refused, committed.topics))
 
-    answer = context.node.groups.commit_transactional_offsets(
+    response = context.node.groups.commit_transactional_offsets(
         replace(request, topics=accepted), _operation(version), context.node.transaction_verifier
     )
-    if isinstance(answer, TxnOffsetCommitResponse | asyncio.Future):
-        return mapped(answer, respond)
+    if isinstance(response, TxnOffsetCommitResponse | asyncio.Future):
+        return mapped(response, respond)
 
     async def when_verified() -> Answer[TxnOffsetCommitResponse]:
-        return mapped(await answer, respond)
+        return mapped(await response, respond)
 
     return when_verified()
 

@@ -70,7 +70,7 @@ class RequestMemory:
             self._waiters.remove(waiter)
 
 
-class Watched(Protocol):
+class WatchedConnection(Protocol):
     """What the wheel needs of a connection; times are those of the wheel."""
 
     last_active_s: float
@@ -96,31 +96,31 @@ class IdleWheel:
     def __init__(self, max_idle_s: float | None, now_s: float) -> None:
         """With None for `max_idle_s`, connections may be idle for ever."""
         self._max_idle_s = max_idle_s
-        self._buckets: dict[int, dict[Watched, None]] = {}
-        self._bucket_of: dict[Watched, int] = {}
+        self._buckets: dict[int, dict[WatchedConnection, None]] = {}
+        self._bucket_of: dict[WatchedConnection, int] = {}
         """The bucket of each connection; empty where connections may be idle for ever."""
-        self._receiving: dict[Watched, None] = {}
+        self._receiving: dict[WatchedConnection, None] = {}
         self._next_bucket = int(now_s)
         self.now_s = now_s
         """The time of the last tick: precise enough for what the wheel decides, and free to read."""
         self.idle_closed = 0
         self.slow_closed = 0
 
-    def add(self, connection: Watched) -> None:
+    def add(self, connection: WatchedConnection) -> None:
         connection.last_active_s = self.now_s
         self._place(connection)
 
-    def remove(self, connection: Watched) -> None:
+    def remove(self, connection: WatchedConnection) -> None:
         bucket = self._bucket_of.pop(connection, None)
         if bucket is not None and bucket in self._buckets:
             del self._buckets[bucket][connection]
         self._receiving.pop(connection, None)
 
-    def started_receiving(self, connection: Watched) -> None:
+    def started_receiving(self, connection: WatchedConnection) -> None:
         connection.receiving_since_s = self.now_s
         self._receiving[connection] = None
 
-    def finished_receiving(self, connection: Watched) -> None:
+    def finished_receiving(self, connection: WatchedConnection) -> None:
         self._receiving.pop(connection, None)
 
     def tick(self, now_s: float) -> None:
@@ -135,7 +135,7 @@ class IdleWheel:
             self.slow_closed += 1
             connection.close_for("a request came too slowly")
 
-    def _check(self, connection: Watched) -> None:
+    def _check(self, connection: WatchedConnection) -> None:
         if not connection.is_waiting_for_peer:
             connection.last_active_s = self.now_s
         if self._max_idle_s is not None and self.now_s - connection.last_active_s >= self._max_idle_s:
@@ -144,13 +144,13 @@ class IdleWheel:
         else:
             self._place(connection)
 
-    def _place(self, connection: Watched) -> None:
+    def _place(self, connection: WatchedConnection) -> None:
         if self._max_idle_s is None:
             return
         bucket = max(int(connection.last_active_s + self._max_idle_s) + 1, self._next_bucket)
         self._buckets.setdefault(bucket, {})[connection] = None
         self._bucket_of[connection] = bucket
 
-    def _is_slow(self, connection: Watched) -> bool:
+    def _is_slow(self, connection: WatchedConnection) -> bool:
         late_s = self.now_s - connection.receiving_since_s - SLOW_SENDER_GRACE_S
         return late_s > 0 and connection.received_of_frame_bytes < late_s * SLOW_SENDER_MIN_BYTES_PER_S

@@ -44,15 +44,15 @@ class ConnectionLimits(NamedTuple):
     max_waiting: int = WAITING_MAX
 
 
-class Guest(Protocol):
+class QuotaConnection(Protocol):
     """What the quota needs of a connection."""
 
     listener_name: str
     client_host: str
-    has_place: bool
+    is_admitted: bool
 
 
-G = TypeVar("G", bound=Guest)
+G = TypeVar("G", bound=QuotaConnection)
 
 
 class ConnectionQuota(Generic[G]):
@@ -66,7 +66,7 @@ class ConnectionQuota(Generic[G]):
         self._by_ip: Counter[str] = Counter()
         """How many connections each host has, those that wait included."""
         self._by_listener: Counter[str] = Counter()
-        self._paces: dict[str, Pace] = {}
+        self._paces: dict[str, RateLimiter] = {}
         self._waiting: dict[str, dict[G, int]] = {}
         """The connections that wait, by listener, each with the number of its arrival."""
         self._arrivals = 0
@@ -86,46 +86,46 @@ class ConnectionQuota(Generic[G]):
             return f"{self.waiting} connections wait for a place already (max.connections)"
         return None
 
-    def arrive(self, guest: G) -> None:
+    def arrive(self, connection: G) -> None:
         """Counts a new connection. `leave` has to follow in the end."""
-        self._by_ip[guest.client_host] += 1
+        self._by_ip[connection.client_host] += 1
 
-    def enter(self, guest: G) -> bool:
+    def enter(self, connection: G) -> bool:
         """Gives a connection a place, and tells whether there was one. If not, it waits until `admitted` names it."""
-        if self._has_place(guest.listener_name):
-            self._take_place(guest)
+        if self._has_capacity(connection.listener_name):
+            self._admit(connection)
         else:
             self._arrivals += 1
-            self._waiting.setdefault(guest.listener_name, {})[guest] = self._arrivals
-        return guest.has_place
+            self._waiting.setdefault(connection.listener_name, {})[connection] = self._arrivals
+        return connection.is_admitted
 
-    def leave(self, guest: G) -> None:
-        host = guest.client_host
+    def leave(self, connection: G) -> None:
+        host = connection.client_host
         self._by_ip[host] -= 1
         if not self._by_ip[host]:
             del self._by_ip[host]
-        if guest.has_place:
-            guest.has_place = False
+        if connection.is_admitted:
+            connection.is_admitted = False
             self.count -= 1
-            self._by_listener[guest.listener_name] -= 1
+            self._by_listener[connection.listener_name] -= 1
         else:
-            self._waiting.get(guest.listener_name, {}).pop(guest, None)
+            self._waiting.get(connection.listener_name, {}).pop(connection, None)
 
     def admitted(self) -> Iterator[G]:
         """Yields the connections that have waited and now have a place, in the order in which they came."""
         while True:
             first = [
-                (number, guest)
+                (number, connection)
                 for name, waiting in self._waiting.items()
-                if waiting and self._has_place(name)
-                for guest, number in [next(iter(waiting.items()))]
+                if waiting and self._has_capacity(name)
+                for connection, number in [next(iter(waiting.items()))]
             ]
             if not first:
                 return
-            guest = min(first, key=lambda each: each[0])[1]
-            del self._waiting[guest.listener_name][guest]
-            self._take_place(guest)
-            yield guest
+            connection = min(first, key=lambda each: each[0])[1]
+            del self._waiting[connection.listener_name][connection]
+            self._admit(connection)
+            yield connection
 
     def delay_s(self, listener_name: str, now_s: float) -> float:
         """Returns how long a new connection has to wait for its turn.
@@ -136,7 +136,9 @@ class ConnectionQuota(Generic[G]):
         if listener_name != self.limits.protected_listener:
             rates[""] = self.limits.max_creation_rate
         delays = [
-            self._paces.setdefault(name, Pace()).delay_s(rate, now_s) for name, rate in rates.items() if rate >= 0
+            self._paces.setdefault(name, RateLimiter()).delay_s(rate, now_s)
+            for name, rate in rates.items()
+            if rate >= 0
         ]
         return max(delays, default=0.0)
 
@@ -146,20 +148,20 @@ class ConnectionQuota(Generic[G]):
         limit = self.limits.max_connections
         return max(self.count - limit, 0) if limit >= 0 else 0
 
-    def _has_place(self, listener_name: str) -> bool:
+    def _has_capacity(self, listener_name: str) -> bool:
         limits = self.limits
         of_listener = limits.of_listeners.get(listener_name, _UNLIMITED).max_connections
         if not self.is_open or self._by_listener[listener_name] >= of_listener >= 0:
             return False
         return listener_name == limits.protected_listener or not self.count >= limits.max_connections >= 0
 
-    def _take_place(self, guest: G) -> None:
-        guest.has_place = True
+    def _admit(self, connection: G) -> None:
+        connection.is_admitted = True
         self.count += 1
-        self._by_listener[guest.listener_name] += 1
+        self._by_listener[connection.listener_name] += 1
 
 
-class Pace:
+class RateLimiter:
     """Gives out turns at a rate: first as many at once as there are in a second, then one after the other."""
 
     def __init__(self) -> None:

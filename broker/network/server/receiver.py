@@ -25,7 +25,7 @@ _SIZE = struct.Struct(">i")
 _TLS_HANDSHAKE = b"\x16\x03"
 _HTTP_METHODS = b"GET ", b"HEAD", b"POST", b"PUT "
 _TLS_ALERT = b"\x15\x03"
-_HTTP_ANSWER = b"HTTP"
+_HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
@@ -36,7 +36,7 @@ def _other_protocol(size: int) -> str | None:
         return "it asks for TLS, which this listener does not speak"
     if first.startswith(_TLS_ALERT):
         return "it speaks TLS, and was asked in plain text"
-    if first == _HTTP_ANSWER:
+    if first == _HTTP_RESPONSE:
         return "it speaks HTTP"
     return "it speaks HTTP, and this is a port for Kafka's clients" if first in _HTTP_METHODS else None
 

@@ -17,7 +17,7 @@ from typing import Final, Protocol
 
 from broker.environment.environment import Clock
 from broker.metadata.image import QuotaEntity
-from broker.security.quotas.limits import Limits, Share
+from broker.security.quotas.limits import Limits, QuotaKey
 from broker.security.quotas.rates import Average, Rate, TokenBucket, Windows
 from protocol.errors import ApiError, ErrorCode
 
@@ -51,7 +51,7 @@ class Quota:
         self._windows = windows
         self._throttle_max_ms = throttle_max_ms
         self._limits = Limits(key)
-        self._usages: dict[Share, Usage] = {}
+        self._usages: dict[QuotaKey, Usage] = {}
         """In the order of last use."""
         self.is_active = False
         """Whether a limit is set for anybody."""
@@ -115,7 +115,7 @@ class Quota:
                 usage.throttled = Average()
             usage.throttled.record(throttle_ms, now_ms)
 
-    def usages(self) -> Iterator[tuple[Share, Usage]]:
+    def usages(self) -> Iterator[tuple[QuotaKey, Usage]]:
         """Yields who has used the quota lately, and how much of it."""
         self._forget_idle(self.now_ms)
         yield from list(self._usages.items())

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
 
 
-class Share(NamedTuple):
+class QuotaKey(NamedTuple):
     """Who uses a quota together. An empty field stands for everybody."""
 
     user: str
@@ -58,18 +58,18 @@ class Limits:
     def __bool__(self) -> bool:
         return bool(self._limits)
 
-    def of(self, user: str, client_id: str) -> tuple[Share, float | None]:
+    def of(self, user: str, client_id: str) -> tuple[QuotaKey, float | None]:
         """Returns with whom a client shares its quota, and the limit, if there is one."""
         limits = self._limits
         for name in (user, None):
             if client_id:
                 for key in ((name, client_id), (name, None)):
                     if key in limits:
-                        return Share(user, client_id), limits[key]
+                        return QuotaKey(user, client_id), limits[key]
             if (name, _ABSENT) in limits:
-                return Share(user, ""), limits[name, _ABSENT]
+                return QuotaKey(user, ""), limits[name, _ABSENT]
         if client_id:
             for key in ((_ABSENT, client_id), (_ABSENT, None)):
                 if key in limits:
-                    return Share("", client_id), limits[key]
-        return Share(user if self._others_by_user else "", client_id if self._others_by_client_id else ""), None
+                    return QuotaKey("", client_id), limits[key]
+        return QuotaKey(user if self._others_by_user else "", client_id if self._others_by_client_id else ""), None

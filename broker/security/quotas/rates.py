@@ -46,7 +46,7 @@ class Rate(WindowedSum):
         excess = self.of(now_ms) - limit
         if not excess > 0:
             return 0
-        return min(_rounded(excess / limit * self._time_ms(now_ms)), THROTTLE_MAX_MS)
+        return min(_round(excess / limit * self._time_ms(now_ms)), THROTTLE_MAX_MS)
 
     def _time_ms(self, now_ms: int) -> int:
         samples, length_ms = self._windows
@@ -82,7 +82,7 @@ class TokenBucket:
     def throttle_ms(self, limit: float, now_ms: int) -> int:
         """Returns how long it takes until there is no debt any more."""
         tokens = self.tokens(limit, now_ms)
-        return min(_rounded(-tokens / limit * _SECOND_MS), THROTTLE_MAX_MS) if tokens < 0 else 0
+        return min(_round(-tokens / limit * _SECOND_MS), THROTTLE_MAX_MS) if tokens < 0 else 0
 
 
 class Average(WindowedSum):
@@ -105,5 +105,5 @@ class Average(WindowedSum):
         return self.total / self._counts.total if self._counts.total else math.nan
 
 
-def _rounded(value: float) -> int:
+def _round(value: float) -> int:
     return math.floor(value + 0.5) if value < THROTTLE_MAX_MS else THROTTLE_MAX_MS

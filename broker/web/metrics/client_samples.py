@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from broker.security.quotas.client_quotas import Quota
 from broker.web.metrics.page import Samples, Slices, labels_text, text_of
-from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.recent import ScrapeHistory
 from config.authorizer import CLASS, STANDARD
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _RATES: Final = (("produce", "byte_rate"), ("fetch", "byte_rate"), ("request", "request_time"))
 
 
-def authorizer_samples(node: Node, samples: Samples, earlier: EarlierPages) -> None:
+def authorizer_samples(node: Node, samples: Samples, earlier: ScrapeHistory) -> None:
     """Apache Kafka has one authorizer for each role of a node."""
     authorizer = node.quorum.authorizer
     if authorizer is None:

@@ -17,7 +17,7 @@ from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.transaction import TransactionState
 from broker.web.metrics.end_offsets import EndOffsets, Ends, end_of
 from broker.web.metrics.page import Columns, Samples, Slices, partition_labels
-from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.share_samples import share_samples, stored_states
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ _OFFSET_LABELS: Final = ("consumergroup", "topic")
 
 
 async def group_samples(
-    node: Node, samples: Samples, slices: Slices, earlier: EarlierPages, end_offsets: EndOffsets
+    node: Node, samples: Samples, slices: Slices, earlier: ScrapeHistory, end_offsets: EndOffsets
 ) -> None:
     coordinator = node.broker.groups
     shards = coordinator.active_shards()
@@ -80,13 +80,13 @@ def _shard_samples(prefix: str, coordinator: Coordinator[Any], samples: Samples)
         samples.add(f"{prefix}num_partitions", loaded[stage], stage.value)
 
 
-def _share_coordinator_samples(coordinator: ShareCoordinator, samples: Samples, earlier: EarlierPages) -> None:
+def _share_coordinator_samples(coordinator: ShareCoordinator, samples: Samples, earlier: ScrapeHistory) -> None:
     _shard_samples(_SHARE_COORDINATOR, coordinator, samples)
     samples.add(f"{_SHARE_COORDINATOR}write_total", coordinator.writes_count)
     samples.add(f"{_SHARE_COORDINATOR}write_rate", earlier.rate("share_write", coordinator.writes_count))
 
 
-def _counter_samples(counters: GroupCounters, samples: Samples, earlier: EarlierPages) -> None:
+def _counter_samples(counters: GroupCounters, samples: Samples, earlier: ScrapeHistory) -> None:
     for name, count in (
         ("offset_commit", counters.offset_commits),
         ("offset_expiration", counters.expired_offsets),

@@ -25,11 +25,13 @@ class DiskSpace:
         """Returns the space of the directories whose disks answer. A disk that has not answered yet is not asked
         again."""
         for path in paths:
-            asked = self._asked.get(path)
-            if asked is None or asked.done():
+            requested = self._asked.get(path)
+            if requested is None or requested.done():
                 lane = self._executor.lane(f"{path}:space")
                 self._asked[path] = lane.run(self._directories.disk_usage, path)
         if self._asked:
             await asyncio.wait(self._asked.values(), timeout=PATIENCE_S)
-        answered = {path: asked for path, asked in self._asked.items() if asked.done() and not asked.cancelled()}
-        return {path: asked.result() for path, asked in answered.items() if asked.exception() is None}
+        completed = {
+            path: requested for path, requested in self._asked.items() if requested.done() and not requested.cancelled()
+        }
+        return {path: requested.result() for path, requested in completed.items() if requested.exception() is None}

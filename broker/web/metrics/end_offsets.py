@@ -33,7 +33,7 @@ from raft.log_throttle import LogThrottle
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 FRESH_S: Final = 5.0
 WAIT_S: Final = 2.0
@@ -133,10 +133,10 @@ class _Leader:
         except TimeoutError:
             self._again_at_s = self._clock.monotonic() + AGAIN_S
             if self._log_throttle.is_due("silent", self._clock.monotonic()):
-                log.warning("%s is silent: metrics miss the lag of groups in partitions that it leads", self._name)
+                logger.warning("%s is silent: metrics miss the lag of groups in partitions that it leads", self._name)
         except (OSError, UnsupportedVersionError) as error:
             if self._log_throttle.is_due(str(error), self._clock.monotonic()):
-                log.info("%s does not send the end offsets of its partitions: %s", self._name, error)
+                logger.info("%s does not send the end offsets of its partitions: %s", self._name, error)
 
     @property
     def _name(self) -> str:
@@ -151,8 +151,8 @@ class _Leader:
             for name, index in some:
                 if name not in topics:
                     topics[name] = ListOffsetsRequest.ListOffsetsTopic(name=name, partitions=[])
-                asked = ListOffsetsRequest.ListOffsetsPartition(partition_index=index, timestamp=LATEST)
-                topics[name].partitions.append(asked)
+                requested = ListOffsetsRequest.ListOffsetsPartition(partition_index=index, timestamp=LATEST)
+                topics[name].partitions.append(requested)
             yield ListOffsetsRequest(replica_id=CONSUMER_ID, topics=list(topics.values()))
 
     def _take(self, response: ListOffsetsResponse) -> None:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all
-from broker.web.http import Answer, Handler, HttpServer
+from broker.web.http import Handler, HttpResponse, HttpServer
 from broker.web.shared_page import SharedPage
 from config.checks import BUILT_IN
 from config.node_config import METRICS_PORT, NodeConfig
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from broker.node.node import Node
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 WAITING_MAX: Final = 16
 UNSENT_BYTES_MAX: Final = 128 * 1024 * 1024
@@ -74,9 +74,11 @@ class MetricsListener:
             self._bound = []
             if METRICS_PORT in self._config.original and self._config.sources.get(METRICS_PORT) != BUILT_IN:
                 raise StartupError(f"{METRICS_PORT}: {error.strerror}") from error
-            log.warning("no metrics and no health are served: %s; set %s to another port", error.strerror, METRICS_PORT)
+            logger.warning(
+                "no metrics and no health are served: %s; set %s to another port", error.strerror, METRICS_PORT
+            )
             return
-        log.info("metrics are served on http://%s:%d/metrics", host, self.port)
+        logger.info("metrics are served on http://%s:%d/metrics", host, self.port)
 
     def close(self) -> None:
         self.http.close()
@@ -88,27 +90,31 @@ class MetricsListener:
 
     # Health.
 
-    def _healthz(self) -> Answer:
-        return Answer(503, b"the node has failed and stops\n") if self._node.has_fault else Answer(200, b"ok\n")
+    def _healthz(self) -> HttpResponse:
+        return (
+            HttpResponse(503, b"the node has failed and stops\n")
+            if self._node.has_fault
+            else HttpResponse(200, b"ok\n")
+        )
 
-    def _readyz(self) -> Answer:
+    def _readyz(self) -> HttpResponse:
         reason = self._node.why_not_ready()
-        return Answer(200, b"ready\n") if reason is None else Answer(503, f"{reason}\n".encode())
+        return HttpResponse(200, b"ready\n") if reason is None else HttpResponse(503, f"{reason}\n".encode())
 
     # The pages.
 
-    async def _metrics(self) -> Answer:
+    async def _metrics(self) -> HttpResponse:
         return await self._shared(self._metrics_page, "text/plain; version=0.0.4; charset=utf-8")
 
-    async def _diagnosis(self) -> Answer:
+    async def _diagnosis(self) -> HttpResponse:
         return await self._shared(self._diagnosis_page, "application/json")
 
-    async def _shared(self, page: SharedPage, content_type: str) -> Answer:
+    async def _shared(self, page: SharedPage, content_type: str) -> HttpResponse:
         if not self._node.is_wired:
-            return Answer(503, f"{_NOT_YET}\n".encode())
+            return HttpResponse(503, f"{_NOT_YET}\n".encode())
         if page.waiting >= WAITING_MAX or self.http.unsent_bytes > UNSENT_BYTES_MAX:
-            return Answer(503, b"too many scrapes at once\n")
-        return Answer(200, await page.get(), content_type)
+            return HttpResponse(503, b"too many scrapes at once\n")
+        return HttpResponse(200, await page.get(), content_type)
 
     async def _make_metrics(self) -> tuple[list[bytes], float]:
         if self._gatherer is None:

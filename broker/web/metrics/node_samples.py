@@ -17,16 +17,16 @@ from prometheus_client.process_collector import ProcessCollector
 from barnabas import KAFKA_VERSION, __version__
 from broker.environment.environment import Environment, disk_bytes, thread_cpu_s
 from broker.web.http import HttpServer
+from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.cleaner_samples import cleaner_samples
 from broker.web.metrics.client_samples import authorizer_samples, pushed_blocks, quota_samples
 from broker.web.metrics.coordinator_samples import group_samples, transaction_samples
 from broker.web.metrics.disk_space import DiskSpace, Space
 from broker.web.metrics.end_offsets import EndOffsets
-from broker.web.metrics.further_names import USUAL, further_names
 from broker.web.metrics.page import Samples, Slices, add_histogram
 from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samples, replica_samples, topic_samples
 from broker.web.metrics.quorum_samples import quorum_samples
-from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.request_samples import connection_samples, request_samples
 
 if TYPE_CHECKING:
@@ -40,11 +40,11 @@ class NodeSamples:
         """`names` is the value of metrics.names. `http` is the server of the page."""
         self._node = node
         self._http = http
-        self._further_names = further_names(names)
+        self._aliases = metric_aliases(names)
         self._clock = environment.clock
         self._process = ProcessCollector(registry=None)
         self._disk_space = DiskSpace(node.directories, environment.executor)
-        self._earlier = EarlierPages()
+        self._earlier = ScrapeHistory()
         self._end_offsets = EndOffsets(node.broker.replicas, environment.clock) if node.is_broker else None
 
     def close(self) -> None:
@@ -54,7 +54,7 @@ class NodeSamples:
     async def page(self) -> tuple[list[bytes], float]:
         """Returns the page in blocks, and for how long the loop was kept from other work for it."""
         spaces = await self._disk_space.of(self._node.directories.directories)
-        samples, slices = Samples(further_names=self._further_names), Slices(self._clock, thread_cpu_s)
+        samples, slices = Samples(aliases=self._aliases), Slices(self._clock, thread_cpu_s)
         await self._gather(samples, slices, spaces)
         blocks = samples.blocks()
         telemetry = self._node.broker.telemetry if self._node.is_broker else None

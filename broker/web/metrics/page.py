@@ -2,7 +2,7 @@
 
 Samples become text soon, because ten thousand partitions have some hundred thousand. The lines of
 a metric are joined every few hundred, and handed to the socket as these blocks. A metric's further names
-(`further_names.py`) get the same lines. A slice works for a few milliseconds and then leaves the loop to others for as
+(`aliases.py`) get the same lines. A slice works for a few milliseconds and then leaves the loop to others for as
 long. What a page may hold is bounded: samples beyond that are left out and counted.
 """
 
@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 
 from broker.environment.counters import BOUNDS_S, DurationHistogram
 from broker.environment.environment import Clock
-from broker.web.metrics.further_names import FurtherName
+from broker.web.metrics.aliases import Alias
 from broker.web.metrics.table import METRICS, Metric
 
 T = TypeVar("T")
@@ -35,7 +35,7 @@ _HISTOGRAM_STEP: Final = 8
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
 
-FurtherNames = Mapping[str, Sequence[FurtherName]]
+Aliases = Mapping[str, Sequence[Alias]]
 """The further names of each metric, by its name in the table."""
 
 
@@ -72,10 +72,10 @@ class Slices:
 class Samples:
     """What the page will say, by metric. It can only say what the table knows."""
 
-    def __init__(self, room_bytes: int = PAGE_BYTES_MAX, further_names: FurtherNames | None = None) -> None:
-        further_names = further_names or {}
-        self._families = {name: _Family(metric, further_names.get(name, ())) for name, metric in METRICS.items()}
-        self._room_bytes = room_bytes
+    def __init__(self, free_bytes: int = PAGE_BYTES_MAX, aliases: Aliases | None = None) -> None:
+        aliases = aliases or {}
+        self._families = {name: _Family(metric, aliases.get(name, ())) for name, metric in METRICS.items()}
+        self._free_bytes = free_bytes
         self._tables: list[Columns] = []
         self.dropped = 0
 
@@ -95,10 +95,10 @@ class Samples:
         """Adds a line, if there is room. A sample without labels always has room."""
         if is_bounded:
             size = (len(line) + family.name_size) * family.name_count
-            if size > self._room_bytes:
+            if size > self._free_bytes:
                 self.dropped += family.name_count
                 return
-            self._room_bytes -= size
+            self._free_bytes -= size
         family.add(line)
 
     def blocks(self) -> list[bytes]:
@@ -125,10 +125,10 @@ class Columns:
         samples = self._samples
         # A number and what is around it: as long as a large offset.
         size = self._names_size + (len(labels) + 8) * self._name_count
-        if size > samples._room_bytes:
+        if size > samples._free_bytes:
             samples.dropped += self._name_count
             return
-        samples._room_bytes -= size
+        samples._free_bytes -= size
         self._labels.append(labels)
         self._rows.append(values)
         if len(self._rows) >= ROWS_PER_BLOCK:
@@ -151,9 +151,9 @@ class _Family:
 
     __slots__ = ("_blocks", "_metric", "_names", "lines", "name_count", "name_size")
 
-    def __init__(self, metric: Metric, further_names: Sequence[FurtherName]) -> None:
+    def __init__(self, metric: Metric, aliases: Sequence[Alias]) -> None:
         self._metric = metric
-        self._names = (FurtherName(metric.name, metric.type), *further_names)
+        self._names = (Alias(metric.name, metric.type), *aliases)
         self._blocks: list[list[bytes]] = [[] for _ in self._names]
         self.lines: list[str] = []
         self.name_count = len(self._names)
@@ -193,7 +193,7 @@ class _Family:
                 name, documentation = each.name, self._metric.help
                 if name != self._metric.name:
                     documentation = f"As {self._metric.name}."
-                yield f"# HELP {name} {_escaped(documentation)}\n# TYPE {name} {each.type}\n".encode()
+                yield f"# HELP {name} {_escape(documentation)}\n# TYPE {name} {each.type}\n".encode()
                 yield from blocks
 
 
@@ -211,11 +211,11 @@ def partition_labels(names: Sequence[str], values: Sequence[str]) -> Callable[[i
 def _label_value(text: str) -> str:
     """Returns a label's value, escaped: whatever users call their things, it stays one value."""
     if '"' in text or "\\" in text or "\n" in text:
-        return _escaped(text).replace('"', '\\"')
+        return _escape(text).replace('"', '\\"')
     return text
 
 
-def _escaped(text: str) -> str:
+def _escape(text: str) -> str:
     return text.replace("\\", "\\\\").replace("\n", "\\n")
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from broker.web.metrics.page import Samples
-from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.recent import ScrapeHistory
 
 if TYPE_CHECKING:
     from broker.node.node import Node
 
 
-def quorum_samples(node: Node, samples: Samples, earlier: EarlierPages, now_ms: int) -> None:
+def quorum_samples(node: Node, samples: Samples, earlier: ScrapeHistory, now_ms: int) -> None:
     raft = node.quorum.raft
     leader_id = raft.answering_leader_id
     high_watermark = raft.high_watermark

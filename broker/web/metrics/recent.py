@@ -100,7 +100,7 @@ def quantile_of(counts: Sequence[int], quantile: float) -> float:
     return BOUNDS_S[-1]
 
 
-class EarlierPages:
+class ScrapeHistory:
     """What earlier pages said, for the rates and quantiles of this one."""
 
     def __init__(self) -> None:

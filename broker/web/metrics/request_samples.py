@@ -10,7 +10,7 @@ from broker.api.dispatch import ServedApi
 from broker.environment.counters import DurationHistogram, RequestStats
 from broker.web.http import HttpServer
 from broker.web.metrics.page import Samples, Slices, add_histogram
-from broker.web.metrics.recent import EarlierPages
+from broker.web.metrics.recent import ScrapeHistory
 from protocol.apis import APIS, FETCH
 from protocol.errors import ErrorCode
 
@@ -34,7 +34,7 @@ _PURGATORIES: Final = (
 
 
 async def connection_samples(
-    node: Node, samples: Samples, slices: Slices, earlier: EarlierPages, http: HttpServer | None
+    node: Node, samples: Samples, slices: Slices, earlier: ScrapeHistory, http: HttpServer | None
 ) -> None:
     open_by_listener: Counter[str] = Counter()
     by_software: Counter[tuple[str, str, str]] = Counter()
@@ -50,14 +50,14 @@ async def connection_samples(
             open_by_listener[each.listener_name] += 1
             by_software[each.client_software_name, each.client_software_version, each.listener_name] += 1
             queued += each.queued_requests
-            ready += each.ready_answers
+            ready += each.ready_responses
     counts = {
         "connection_creation": [each.accepted for each in servers],
         "connection_close": [each.closed_count for each in servers],
         "successful_authentication": [each.authenticated for each in servers],
         "failed_authentication": [each.failed_authentications for each in servers],
         "successful_reauthentication": [each.renewed_logins for each in servers],
-        "failed_reauthentication": [each.failed_renewals for each in servers],
+        "failed_reauthentication": [each.failed_reauthentications for each in servers],
     }
     for listener, count in open_by_listener.items():
         told: dict[str, float] = {"connection_count": count}
@@ -65,7 +65,9 @@ async def connection_samples(
             total = sum(by_listener[listener] for by_listener in of_servers)
             told[f"{name}_total"] = total
             told[f"{name}_rate"] = earlier.rate(f"{name} at {listener}", total)
-        told["successful_authentication_no_reauth_total"] = sum(each.logins_for_good[listener] for each in servers)
+        told["successful_authentication_no_reauth_total"] = sum(
+            each.logins_without_reauthentication[listener] for each in servers
+        )
         for prefix, name in itertools.product(_SOCKET_SERVER, told):
             samples.add(prefix + name, told[name], listener, NETWORK_PROCESSOR)
         samples.add("kafka_network_acceptor_acceptorblockedpercent", 0, listener)
@@ -84,7 +86,7 @@ async def connection_samples(
         samples.add("barnabas_http_connections_refused_total", http.refused)
 
 
-async def request_samples(node: Node, samples: Samples, slices: Slices, earlier: EarlierPages) -> None:
+async def request_samples(node: Node, samples: Samples, slices: Slices, earlier: ScrapeHistory) -> None:
     by_key: defaultdict[int, list[ServedApi]] = defaultdict(list)
     for dispatcher in (node.broker.dispatcher if node.is_broker else None, node.controller_dispatcher):
         for key, served in dispatcher.served.items() if dispatcher is not None else ():
@@ -111,7 +113,7 @@ async def request_samples(node: Node, samples: Samples, slices: Slices, earlier:
     samples.add(f"{prefix}incrementalfetchsessionevictions_total", sessions.evictions)
 
 
-def _add_api(samples: Samples, earlier: EarlierPages, name: str, lowest: int, all_stats: list[RequestStats]) -> None:
+def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, all_stats: list[RequestStats]) -> None:
     """Adds the samples of an API, if it was asked for at least once, as in Kafka."""
     prefix = "kafka_network_requestmetrics_"
     versions = [sum(counts) for counts in zip(*(stats.by_version for stats in all_stats), strict=True)]

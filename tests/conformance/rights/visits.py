@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from broker.api.api import ListenerKind, served_on
-from broker.security.needs import Need
+from broker.security.required_acls import RequiredAcl
 from protocol.acls import CLUSTER_NAME, Operation, PatternType, Permission, ResourceType
 from protocol.apis import APIS
 from tests.conformance.test_shapes import REQUESTS
@@ -54,7 +54,7 @@ def of_administrator() -> list[dict[str, Any]]:
     return [acl(ADMINISTRATOR, Right(Operation.ALL, kind)) for kind in KINDS]
 
 
-def _combinations(needs: tuple[Need, ...]) -> Iterator[tuple[Right, ...]]:
+def _combinations(needs: tuple[RequiredAcl, ...]) -> Iterator[tuple[Right, ...]]:
     rights = tuple(dict.fromkeys(Right(need.operation, need.resource) for need in needs))
     rights += tuple(Right(need.instead, need.resource) for need in needs if need.instead is not None)
     chosen = [(), *((each,) for each in rights), *itertools.combinations(rights, len(rights) - 1 if rights else 0)]
@@ -68,9 +68,9 @@ def _visits() -> Iterator[Visit]:
             name = APIS[key].name
             if name not in REQUESTS:
                 continue
-            needed = api.needs(listener)
+            needed = api.required_acls(listener)
             if needed.is_left_to_controller:
-                needed = api.needs(ListenerKind.CONTROLLER)
+                needed = api.required_acls(ListenerKind.CONTROLLER)
             for rights in _combinations(needed.whole + needed.each):
                 number += 1
                 yield Visit(name, listener, rights, f"127.1.{number // 200}.{number % 200 + 1}")

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from broker.web.metrics.further_names import ALL, further_names
+from broker.web.metrics.aliases import ALL, metric_aliases
 from broker.web.metrics.table import METRICS
 from config.authorizer import ALLOW_EVERYONE, CLASS, STANDARD
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse
@@ -181,7 +181,7 @@ def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Page
             labels.setdefault(each.name, set()).add(tuple(sorted(each.labels)))
     missing = {
         each.name
-        for name, names in further_names(ALL).items()
+        for name, names in metric_aliases(ALL).items()
         for each in names
         if each.name not in labels and name not in {UNPROVOKED, *UNSEEN}
     }
@@ -191,7 +191,7 @@ def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Page
             assert tuple(sorted(metric.labels)) in labels[metric.name], metric.name
     settled = {name for name, _ in COUNTS}
     compared = 0
-    for name, names in further_names(ALL).items():
+    for name, names in metric_aliases(ALL).items():
         for further in names if name in settled else ():
             found = of_orders(ours, further.name)
             for expected in filter(None, (of_orders(page, further.name) for page in theirs.values())):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.security.terms import check_among_brokers, terms_of
+from broker.security.tls_state import check_inter_broker, load_tls_state
 from client.credentials.certificates import read_pem
 from client.credentials.distinguished_name import name_of
 from client.credentials.errors import CredentialsError
@@ -59,8 +59,8 @@ def test_a_store_has_its_key_and_its_chain(directory: Path, prefix: str) -> None
     assert stores.key is not None
     assert owners(stores.key.certificates) == [BROKER, ROOT]
     assert owners(stores.trusted) == [ROOT]
-    terms = terms_of({**properties, "ssl.client.auth": "required"}, read_file)
-    check_among_brokers(terms, terms)
+    terms = load_tls_state({**properties, "ssl.client.auth": "required"}, read_file)
+    check_inter_broker(terms, terms)
 
 
 @pytest.mark.parametrize("name", ["keystore.jks", "old-keystore"])

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from broker.security.incoming import Incoming
+from broker.security.listener_security import ListenerSecurity
 from client.addresses import Address
 from client.client import Client
 from client.errors import (
@@ -221,7 +221,7 @@ def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
     ],
 )
 async def test_who_is_not_let_in_is_told_why_and_does_not_try_again(client: dict[str, str], cause: str) -> None:
-    demanding = Incoming("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"})
+    demanding = ListenerSecurity("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"})
     # Only what may pass is tried again until its time is over.
     patience = Settings(api_timeout_s=60 if client else 1)
     settings = settings_of({"security.protocol": "SSL", **client} if client else {}, patience)

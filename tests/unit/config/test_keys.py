@@ -2,7 +2,6 @@ import re
 
 from config.broker_changes import STORE_KEYS
 from config.definition import ConfigKey, Effect
-from config.document import ROOT, attributes_module, configuration_document
 from config.dynamic import TOPIC_SYNONYMS
 from config.keys import (
     BROKER_KEYS,
@@ -14,6 +13,7 @@ from config.keys import (
     TOPIC_KEYS,
 )
 from config.node_config import DERIVED_ATTRIBUTES
+from tools.config_document import ROOT, attributes_module, configuration_document
 
 ALL_KEYS: list[ConfigKey] = [
     *BROKER_KEYS.values(),

@@ -13,7 +13,7 @@ from broker.cluster.channel import FORWARDABLE
 from broker.environment import time_slicing
 from broker.environment.deferred import all_done
 from broker.network.server.connection import Connection
-from broker.network.server.outcome import CloseConnection, Parked
+from broker.network.server.outcome import CloseConnectionError, Parked
 from protocol.apis import APIS, FETCH, request_class, response_class
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -37,10 +37,9 @@ def software() -> ApiVersionsRequest:
     return ApiVersionsRequest(client_software_name="a-client", client_software_version="1.0")
 
 
-def test_the_table_names_each_api_once_and_by_its_name() -> None:
+def test_the_table_has_each_api_once_and_on_its_own_listeners() -> None:
     assert len({api.key for api in TABLE}) == len(TABLE)
     for api in TABLE:
-        assert api.name == APIS[api.key].module
         assert {kind.value for kind in ListenerKind if api.served.at(kind) is not None} <= APIS[api.key].listeners
 
 
@@ -106,7 +105,7 @@ async def test_a_controllers_listener_serves_what_is_for_it(node: MiniNode) -> N
     response = decode(ApiVersionsResponse, 3, data, 8)
     assert [each.api_key for each in response.api_keys] == list(dispatcher.served)
     assert 0 not in dispatcher.served
-    with pytest.raises(CloseConnection):
+    with pytest.raises(CloseConnectionError):
         dispatcher.start(frame(produce_request({}), 9)[4:], connection)
 
 

@@ -15,8 +15,8 @@ class Line:
 
     def __init__(self) -> None:
         self.is_open = True
-        self.answers_gone = 0
-        self.answers_in_line = 0
+        self.responses_sent = 0
+        self.queued_responses = 0
         self.unsent_bytes = 0
 
 
@@ -66,14 +66,14 @@ def test_what_leaves_at_once_takes_no_time() -> None:
 
 def test_what_waits_for_an_earlier_answer_is_in_the_queue_and_then_on_its_way() -> None:
     line = Line()
-    line.answers_in_line = 2
-    line.answers_gone = 5
+    line.queued_responses = 2
+    line.responses_sent = 5
     stats, time = follow(line)
     time.go_to(0.1)
-    line.answers_gone = 7  # the two before it
+    line.responses_sent = 7  # the two before it
     time.go_to(0.2)
     assert stats.response_queue.count == 0
-    line.answers_gone, line.unsent_bytes = 8, 1000
+    line.responses_sent, line.unsent_bytes = 8, 1000
     time.go_to(1.0)
     assert 0.2 <= about(stats.response_queue) < 0.3
     assert stats.response_send.count == 0
@@ -86,7 +86,7 @@ def test_what_waits_for_an_earlier_answer_is_in_the_queue_and_then_on_its_way() 
 def test_later_requests_that_wait_do_not_count() -> None:
     line = Line()
     stats, time = follow(line)
-    line.answers_in_line = 1
+    line.queued_responses = 1
     time.go_to(1.0)
     assert about(stats.response_queue) == BOUNDS_S[0]
 

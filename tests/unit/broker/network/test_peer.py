@@ -12,7 +12,7 @@ import pytest
 from broker.environment.environment import SystemClock, SystemRandom
 from broker.network.peer import Peer, PeerSettings, TooManyWaiting
 from broker.network.sockets import bind
-from broker.security.incoming import Incoming
+from broker.security.listener_security import ListenerSecurity
 from client.credentials.outgoing import Outgoing
 from protocol.apis import API_VERSIONS, request_class, request_header_version, response_header_version
 from protocol.errors import ErrorCode
@@ -279,7 +279,7 @@ AUTHORITY = Authority()
 
 
 async def test_a_peer_is_asked_over_tls() -> None:
-    tls = Incoming("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"}).tls()
+    tls = ListenerSecurity("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"}).tls()
     security = Outgoing("SSL", {**AUTHORITY.trust, **AUTHORITY.identity("us")})
     async with Server().running(tls) as server, peer_of(server, SETTINGS._replace(security=security)) as peer:
         for number in range(3):
@@ -299,7 +299,7 @@ async def test_a_peer_is_asked_over_tls() -> None:
 async def test_why_a_peer_cannot_be_asked_over_tls(
     names: tuple[str, ...], trust: dict[str, str], protocol: str, cause: str
 ) -> None:
-    tls = Incoming(protocol, AUTHORITY.identity(*names)).tls()
+    tls = ListenerSecurity(protocol, AUTHORITY.identity(*names)).tls()
     async with Server().running(tls) as server:
         if tls is None:
             server.greeting = b"\x00\x00\x00\x04what"
@@ -309,7 +309,7 @@ async def test_why_a_peer_cannot_be_asked_over_tls(
 
 
 async def test_a_host_is_not_looked_at_where_that_is_switched_off() -> None:
-    tls = Incoming("SSL", AUTHORITY.identity("elsewhere")).tls()
+    tls = ListenerSecurity("SSL", AUTHORITY.identity("elsewhere")).tls()
     security = Outgoing("SSL", {**AUTHORITY.trust, "ssl.endpoint.identification.algorithm": ""})
     async with Server().running(tls) as server, peer_of(server, SETTINGS._replace(security=security)) as peer:
         assert isinstance(await peer.send(heartbeat()), HeartbeatResponse)

@@ -17,7 +17,7 @@ from broker.environment.errors import StartupError
 from broker.metadata.image import MetadataImage
 from broker.node import node_security
 from broker.node.node_security import NodeSecurity
-from broker.security import incoming
+from broker.security import listener_security
 from client.credentials import outgoing
 from client.credentials.errors import CredentialsError
 from client.credentials.trial import check_handshake
@@ -70,7 +70,7 @@ async def test_an_open_node_has_nothing_to_do_with_it() -> None:
     config, environment = load_node_config().config, real_environment()
     security = NodeSecurity(config, environment, MetadataImage)
     assert security.to_brokers is security.to_controllers is outgoing.OPEN
-    assert {security.incoming(endpoint) for endpoint in config.listeners} == {incoming.OPEN}
+    assert {security.incoming(endpoint) for endpoint in config.listeners} == {listener_security.OPEN}
     security.start()
     assert len(asyncio.all_tasks()) == 1
     environment.executor.close()

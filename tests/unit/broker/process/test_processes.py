@@ -17,9 +17,9 @@ import pytest
 
 from broker.environment import logs
 from broker.process import processes
-from broker.process.process_output import OwnLines
-from broker.process.processes import LONGEST_PAUSE_S, STEADY_S, Group, NodeProcess, Restarts
-from broker.process.stop_signals import ONE_WISH_S
+from broker.process.process_output import SupervisorOutput
+from broker.process.processes import LONGEST_PAUSE_S, STEADY_S, NodeProcess, ProcessGroup, RestartPolicy
+from broker.process.stop_signals import SAME_REQUEST_S
 from client.exits import FAILED, OK, UNUSABLE
 from commands.main import main
 from config.node_config import NodeConfig
@@ -73,7 +73,7 @@ IGNORES = f"import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); {SLEEP
 
 
 def test_a_node_that_keeps_dying_is_started_again_less_and_less_often(capsys: pytest.CaptureFixture[str]) -> None:
-    restarts = Restarts(OwnLines())
+    restarts = RestartPolicy(SupervisorOutput())
     pauses = [restarts.on_end(Ended(-9)) for _ in range(10)]
     assert pauses == [0.0, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 30.0, 30.0, LONGEST_PAUSE_S]
     assert restarts.on_end(Ended(-9, ran_s=STEADY_S)) == 0.0
@@ -86,7 +86,7 @@ def test_a_node_that_keeps_dying_is_started_again_less_and_less_often(capsys: py
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, FAILED), (1, 1), (2, UNUSABLE)])
 def test_a_node_that_ends_before_it_ever_served_stops_all(code: int, exit_code: int) -> None:
-    restarts = Restarts(OwnLines())
+    restarts = RestartPolicy(SupervisorOutput())
     given_up: list[bool] = []
     restarts.give_up = lambda: given_up.append(True)
     assert restarts.on_end(Ended(code, has_served=False)) is None
@@ -98,7 +98,7 @@ def test_a_node_that_ends_before_it_ever_served_stops_all(code: int, exit_code: 
 def test_with_objects_for_logs_no_line_is_plain_text(
     by_flag: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def run_group(group: Group) -> int:
+    def run_group(group: ProcessGroup) -> int:
         assert group._on_end(Ended(-9)) == 0.0
         monkeypatch.setattr(Ended, "start", fail)
         group._start(Ended(0), set())
@@ -107,7 +107,7 @@ def test_with_objects_for_logs_no_line_is_plain_text(
     def fail(node: NodeProcess) -> None:
         raise BlockingIOError(11, "no room")
 
-    monkeypatch.setattr(Group, "run", run_group)
+    monkeypatch.setattr(ProcessGroup, "run", run_group)
     monkeypatch.setattr(signal, "signal", lambda number, handler: None)
     form = ("--log-format", "json") if by_flag else ("--override", "barnabas.log.format=json")
     assert run("serve", "--no-environment", "--data", tmp_path / "data", "--processes", "2", *form) == OK
@@ -122,7 +122,7 @@ def test_with_objects_for_logs_no_line_is_plain_text(
 def test_those_that_others_need_are_stopped_last() -> None:
     stopped: list[int] = []
     first, *others = [Script(node_id, SLEEPS, stopped) for node_id in (1, 2, 3)]
-    group = Group([first, *others], lambda _: None, last=[first])
+    group = ProcessGroup([first, *others], lambda _: None, last=[first])
     threading.Timer(1.0, group.ask_to_stop).start()
     assert group.run() == OK
     assert stopped[-1] == 1
@@ -132,9 +132,9 @@ def test_those_that_others_need_are_stopped_last() -> None:
 def test_a_later_signal_does_not_wait(capsys: pytest.CaptureFixture[str]) -> None:
     stopped: list[int] = []
     nodes = [Script(1, IGNORES, stopped), Script(2, IGNORES, stopped)]
-    group = Group(nodes, lambda _: None, last=nodes[:1])
+    group = ProcessGroup(nodes, lambda _: None, last=nodes[:1])
     threading.Timer(1.0, group.ask_to_stop).start()
-    threading.Timer(1.1 + ONE_WISH_S, group.ask_to_stop).start()
+    threading.Timer(1.1 + SAME_REQUEST_S, group.ask_to_stop).start()
     assert group.run() == FAILED, "as for a node by itself"
     assert stopped[0] == 2
     assert capsys.readouterr().out.count("the next start recovers their logs") == 1
@@ -142,7 +142,7 @@ def test_a_later_signal_does_not_wait(capsys: pytest.CaptureFixture[str]) -> Non
 
 def test_two_signals_at_once_are_one_wish() -> None:
     stopped: list[int] = []
-    group = Group([Script(1, SLOW_TO_STOP, stopped)], lambda _: None)
+    group = ProcessGroup([Script(1, SLOW_TO_STOP, stopped)], lambda _: None)
     for _ in range(2):
         threading.Timer(1.0, group.ask_to_stop).start()
     assert group.run() == 7
@@ -160,13 +160,13 @@ def test_what_cannot_be_started_is_tried_again(monkeypatch: pytest.MonkeyPatch) 
 
     monkeypatch.setattr(processes, "LONGEST_PAUSE_S", 0.0)
     node = Late(1, "print(1, flush=True)", [])
-    assert Group([node], lambda _: None).run() == FAILED
+    assert ProcessGroup([node], lambda _: None).run() == FAILED
     assert node.tries == 2
 
 
 def test_giving_up_twice_still_waits() -> None:
     stopped: list[int] = []
-    group = Group([Script(1, SLEEPS, stopped)], lambda _: None)
+    group = ProcessGroup([Script(1, SLEEPS, stopped)], lambda _: None)
     for _ in range(2):
         threading.Timer(0.5, group.give_up).start()
     assert group.run() == OK
@@ -176,7 +176,7 @@ def test_giving_up_twice_still_waits() -> None:
 def test_a_group_of_which_nobody_is_left_ends() -> None:
     ended: list[int] = []
     node = Script(1, "print(1, flush=True)", [])
-    assert Group([node], lambda process: ended.append(process.id)).run() == FAILED
+    assert ProcessGroup([node], lambda process: ended.append(process.id)).run() == FAILED
     assert ended == [1]
 
 
@@ -254,8 +254,8 @@ def test_several_nodes_at_a_port_find_their_controller(tmp_path: Path, monkeypat
             told.append(arguments)
 
     monkeypatch.setattr(processes, "NodeProcess", Recorder)
-    monkeypatch.setattr(processes.Group, "run", lambda group: OK)
-    monkeypatch.setattr(processes.Group, "handle_signals", lambda group: None)
+    monkeypatch.setattr(processes.ProcessGroup, "run", lambda group: OK)
+    monkeypatch.setattr(processes.ProcessGroup, "handle_signals", lambda group: None)
     assert run("serve", "--no-environment", "--data", tmp_path, "--port", "9192", "--processes", "2") == OK
     for number, arguments in enumerate(told):
         given = [argument.partition("=")[::2] for argument in arguments]
@@ -293,7 +293,7 @@ def test_the_cluster_is_that_of_any_node_or_a_new_one(tmp_path: Path) -> None:
 def test_data_of_one_node_is_not_passed_over_by_several(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Group, "run", lambda group: OK)
+    monkeypatch.setattr(ProcessGroup, "run", lambda group: OK)
     monkeypatch.setattr(signal, "signal", lambda number, handler: None)
     monkeypatch.setattr(logs, "configure", lambda levels, as_json: None)
     file, data = properties(tmp_path, "localhost:9093"), tmp_path / "data"

@@ -7,22 +7,22 @@ import signal
 
 import pytest
 
-from broker.process.stop_signals import ONE_WISH_S, PARENT, StopWish, Wish, has_parent, stop_signals
+from broker.process.stop_signals import PARENT, SAME_REQUEST_S, ShutdownRequest, SignalAction, has_parent, stop_signals
 
 
-def heard(moments_s: list[float], *, never_hurries: bool = False) -> list[Wish]:
+def heard(moments_s: list[float], *, never_hurries: bool = False) -> list[SignalAction]:
     moments = iter(moments_s)
-    wish = StopWish(lambda: next(moments), never_hurries=never_hurries)
+    wish = ShutdownRequest(lambda: next(moments), never_hurries=never_hurries)
     return [wish.add_signal() for _ in moments_s]
 
 
 def test_what_comes_within_a_second_is_one_wish() -> None:
-    assert heard([5.0, 5.001, 5.9]) == [Wish.STOP, Wish.SAME, Wish.SAME]
-    assert heard([5.0, 5.5, 5.1 + ONE_WISH_S]) == [Wish.STOP, Wish.SAME, Wish.HURRY]
+    assert heard([5.0, 5.001, 5.9]) == [SignalAction.STOP, SignalAction.SAME, SignalAction.SAME]
+    assert heard([5.0, 5.5, 5.1 + SAME_REQUEST_S]) == [SignalAction.STOP, SignalAction.SAME, SignalAction.HURRY]
 
 
 def test_a_node_under_a_parent_is_hurried_by_nobody_else() -> None:
-    assert heard([5.0, 60.0], never_hurries=True) == [Wish.STOP, Wish.SAME]
+    assert heard([5.0, 60.0], never_hurries=True) == [SignalAction.STOP, SignalAction.SAME]
 
 
 def test_the_parent_is_told_by_a_variable(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -236,12 +236,12 @@ class ForgetsLengths(AclStore):
 
 
 def _longest_pattern_wins(change: pytest.MonkeyPatch) -> None:
-    original = acl_store._Kind.rules_for
+    original = acl_store._ResourceAcls.rules_for
 
-    def rules_for(kind: acl_store._Kind, name: str) -> list[Rules]:
+    def rules_for(kind: acl_store._ResourceAcls, name: str) -> list[Rules]:
         return list(original(kind, name))[:1]
 
-    change.setattr(acl_store._Kind, "rules_for", rules_for)
+    change.setattr(acl_store._ResourceAcls, "rules_for", rules_for)
 
 
 def _denials_imply_others(change: pytest.MonkeyPatch) -> None:

@@ -14,13 +14,13 @@ from jwt.algorithms import ECAlgorithm, OKPAlgorithm, RSAAlgorithm
 
 from broker.security import bearer_tokens
 from broker.security.bearer_tokens import FILE_S, SignedTokens, UnsignedTokens, validator
-from broker.security.mechanisms import Identity, InvalidToken, Undecided
+from broker.security.mechanisms import AuthenticationPendingError, Identity, InvalidTokenError
 from broker.security.signing_keys import COOL_DOWN_S
 from client.credentials.errors import CredentialsError
 from client.credentials.jaas import OAUTHBEARER
 from client.credentials.sasl_properties import SaslProperties
 from tests.support.clock import ManualClock
-from tests.unit.broker.security.surroundings import surroundings
+from tests.unit.broker.security.login_context import surroundings
 
 URL = "file:///etc/keys.json"
 RSA_KEY = rsa.generate_private_key(public_exponent=65537, key_size=2048)
@@ -67,7 +67,7 @@ class Issuer:
         """Checks a token, and once more if the keys have to be read for it."""
         try:
             return self.check(token)
-        except Undecided as undecided:
+        except AuthenticationPendingError as undecided:
             if undecided.ready is None:
                 raise
             await undecided.ready
@@ -118,7 +118,7 @@ async def test_tokens_that_are_refused(claims: dict[str, Any], why: str) -> None
     """CVE-2026-33557, CVE-2026-110985: no token counts without the signature of the issuer. CVE-2026-110952: nor one of
     another issuer, or for somebody else."""
     issuer = await loaded()
-    with pytest.raises(InvalidToken, match=why):
+    with pytest.raises(InvalidTokenError, match=why):
         issuer.check(issuer.token(**claims))
 
 
@@ -126,7 +126,7 @@ async def test_texts_that_are_no_tokens() -> None:
     issuer = await loaded()
     whole = issuer.token()
     for text in ("", "a", "a.b.c", whole[:-8], whole.replace(".", ""), "." * 1000, "[" * 5000 + "..", "e30.e30.e30"):
-        with pytest.raises(InvalidToken):
+        with pytest.raises(InvalidTokenError):
             issuer.check(text)
 
 
@@ -141,7 +141,7 @@ async def test_nobody_is_refused_before_the_keys_are_known() -> None:
     issuer = Issuer()
     issuer.is_broken = True
     for _ in range(2):  # The second time nobody is asked, for the first was a moment ago.
-        with pytest.raises(Undecided):
+        with pytest.raises(AuthenticationPendingError):
             await issuer.judge(issuer.token())
     assert issuer.times_read == 1
     issuer.is_broken = False
@@ -163,7 +163,7 @@ async def test_a_new_key_is_read_at_once_and_not_too_often() -> None:
     issuer = await loaded(**REMOTE)
     new_key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     token = issuer.token(new_key, "new")
-    with pytest.raises(InvalidToken):
+    with pytest.raises(InvalidTokenError):
         await issuer.judge(token)
     assert issuer.times_read == 1  # It was read a moment ago.
     issuer.keys.append(public(new_key, "new"))
@@ -225,7 +225,7 @@ async def test_sets_of_keys(keys: list[Any], signing: Any, key_id: str | None, a
 async def test_keys_that_sign_nothing(key: dict[str, Any]) -> None:
     issuer = Issuer()
     issuer.keys = [key]
-    with pytest.raises(InvalidToken, match="no key of the issuer"):
+    with pytest.raises(InvalidTokenError, match="no key of the issuer"):
         await issuer.judge(issuer.token())
 
 
@@ -242,7 +242,7 @@ async def test_without_an_expected_audience_and_issuer(caplog: pytest.LogCapture
     assert "sasl.oauthbearer.expected.audience is not set" in caplog.text
     assert (await issuer.judge(issuer.token(aud=None))).name == "alice"
     for audience in ("kafka", ["payroll"], []):
-        with pytest.raises(InvalidToken, match=r"expected\.audience is not set"):
+        with pytest.raises(InvalidTokenError, match=r"expected\.audience is not set"):
             issuer.check(issuer.token(aud=audience))
 
 
@@ -253,7 +253,7 @@ async def test_every_audience_and_issuer(caplog: pytest.LogCaptureFixture) -> No
     for audience in (None, "payroll", ["payroll", "kafka"]):
         assert (await issuer.judge(issuer.token(aud=audience, iss="https://another"))).name == "alice"
     issuer = await loaded(**allowed)
-    with pytest.raises(InvalidToken):  # What is expected counts all the same.
+    with pytest.raises(InvalidTokenError):  # What is expected counts all the same.
         issuer.check(issuer.token(aud="payroll"))
 
 
@@ -263,7 +263,7 @@ async def test_a_key_that_was_taken_out_of_a_file_counts_no_more() -> None:
     assert (await issuer.judge(token)).name == "alice"
     del issuer.keys[1]
     issuer.clock.now_s += FILE_S
-    with pytest.raises(InvalidToken, match="no key of the issuer"):
+    with pytest.raises(InvalidTokenError, match="no key of the issuer"):
         await issuer.judge(token)
     issuer.is_broken = True
     issuer.clock.now_s += FILE_S
@@ -320,8 +320,8 @@ def test_tokens_without_a_signature(caplog: pytest.LogCaptureFixture) -> None:
         {"scope": "LOGIN"},
         {"scope": 5},
     ):
-        with pytest.raises(InvalidToken):
+        with pytest.raises(InvalidTokenError):
             check(unsigned(good | change))
     for text in (unsigned(good, "RS256"), unsigned(good, signature="x"), unsigned([]), "", "a.b.", "[" * 9000 + ".x."):
-        with pytest.raises(InvalidToken):
+        with pytest.raises(InvalidTokenError):
             check(text)

@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from broker.security.bearer_tokens import UnsignedTokens
 from broker.security.mechanisms import (
     BearerServer,
+    CredentialsRejectedError,
     Identity,
     PlainServer,
-    Refused,
     SaslServer,
     ScramSecret,
     ScramServer,
@@ -65,7 +65,7 @@ MESSAGES = st.one_of(st.binary(max_size=200), st.lists(PIECES, max_size=12).map(
 @given(st.sampled_from(SERVERS), st.lists(MESSAGES, min_size=1, max_size=3))
 def test_servers_refuse_what_they_do_not_understand(make: Callable[[], SaslServer], messages: list[bytes]) -> None:
     server = make()
-    with suppress(Refused):
+    with suppress(CredentialsRejectedError):
         for message in messages:
             server.evaluate(message)
     assert server.identity is None or server.identity.name == "alice"

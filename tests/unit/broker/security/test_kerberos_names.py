@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from broker.security.kerberos_names import KerberosNames, NoName
+from broker.security.kerberos_names import KerberosNames, NoMatchingRuleError
 from client.credentials.errors import CredentialsError
 
 
@@ -37,7 +37,7 @@ def test_names(rules: list[str], principal: str, name: str) -> None:
     ],
 )
 def test_principals_without_a_name(rules: list[str], principal: str) -> None:
-    with pytest.raises(NoName):
+    with pytest.raises(NoMatchingRuleError):
         KerberosNames(rules, "HERE").name_of(principal)
 
 

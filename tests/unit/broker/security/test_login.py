@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from broker.metadata.image import MetadataImage
-from broker.security.demands import SaslDemands
-from broker.security.login import Login, LoginFailed, Session
+from broker.security.login import Login, LoginFailedError, Session
+from broker.security.sasl_config import SaslListenerConfig
 from broker.security.scram_arguments import credential_record
 from broker.security.tokens import TokenSecret
 from client.credentials.errors import CredentialsError
@@ -18,7 +18,7 @@ from protocol.sasl.plain import encode_plain
 from protocol.sasl.scram import MECHANISMS
 from tests.support.clock import ManualClock
 from tests.support.controller import image_of
-from tests.unit.broker.security.surroundings import surroundings
+from tests.unit.broker.security.login_context import surroundings
 
 PASSWORDS = f'{PLAIN} required username="broker" password="b" user_alice="a" user_bob="b";'
 PROPERTIES = {
@@ -33,7 +33,7 @@ class Bench:
         self.clock = ManualClock()
         self.image = image_of() if image is None else image
         given = PROPERTIES | {name.replace("_", "."): text for name, text in properties.items()}
-        self.demands = SaslDemands("EXTERNAL", given, self.read, surroundings(self.clock, lambda: self.image))
+        self.demands = SaslListenerConfig("EXTERNAL", given, self.read, surroundings(self.clock, lambda: self.image))
 
     def read(self, path: str) -> bytes:
         if path != "/etc/jaas.conf":
@@ -69,7 +69,7 @@ def test_handshakes() -> None:
     assert bench.demands.mechanisms == ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
     login = bench.login()
     assert login.handshake("GSSAPI", 1) == ErrorCode.UNSUPPORTED_SASL_MECHANISM
-    assert not login.has_shaken
+    assert not login.has_handshake
     assert login.handshake("PLAIN", 0) == ErrorCode.NONE
     assert login.takes_tokens
     assert login.handshake("PLAIN", 1) == ErrorCode.ILLEGAL_SASL_STATE
@@ -77,9 +77,9 @@ def test_handshakes() -> None:
 
 def test_a_login_for_ever() -> None:
     assert Bench().by_plain("alice", "a") == (Session("PLAIN", "User:alice", 100.0), 0)
-    with pytest.raises(LoginFailed) as failure:
+    with pytest.raises(LoginFailedError) as failure:
         Bench().by_plain("alice", "b")
-    assert "Invalid username or password" in failure.value.told
+    assert "Invalid username or password" in failure.value.client_message
 
 
 def test_users_outside_ascii() -> None:
@@ -94,7 +94,7 @@ def test_users_who_cannot_log_in(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench(plain_sasl_jaas_config=f'{PLAIN} required user_alice="" user_="b" user_bob="b";')
     assert "'alice' of PLAIN has no password" in caplog.text and "'' of PLAIN has no name" in caplog.text
     for name, password in (("alice", ""), ("", "b")):
-        with pytest.raises(LoginFailed):
+        with pytest.raises(LoginFailedError):
             bench.by_plain(name, password)
     assert "bob" not in caplog.text
 
@@ -107,11 +107,11 @@ def test_a_login_that_must_be_renewed() -> None:
     renewed = Session("PLAIN", "User:alice", 150.0, 210.0, is_renewed=True)
     assert bench.by_plain("alice", "a", before) == (renewed, 60000)
     assert bench.demands.login(renewed) is None  # It was renewed just now.
-    with pytest.raises(LoginFailed, match="of User:alice cannot be renewed by User:bob"):
+    with pytest.raises(LoginFailedError, match="of User:alice cannot be renewed by User:bob"):
         bench.by_plain("bob", "b", before)
     other = bench.login(before)
     assert other.handshake("SCRAM-SHA-256", 1) == ErrorCode.NONE
-    with pytest.raises(LoginFailed, match="by PLAIN cannot be renewed by SCRAM-SHA-256"):
+    with pytest.raises(LoginFailedError, match="by PLAIN cannot be renewed by SCRAM-SHA-256"):
         other.authenticate(b"")
 
 
@@ -121,9 +121,9 @@ def test_users_of_the_metadata() -> None:
     session, _ = bench.by_scram("SCRAM-SHA-256", "alice", "secret")
     assert session is not None and session.principal == "User:alice"
     for name, password in (("alice", "Secret"), ("bob", "secret")):
-        with pytest.raises(LoginFailed) as failure:
+        with pytest.raises(LoginFailedError) as failure:
             bench.by_scram("SCRAM-SHA-256", name, password)
-        assert failure.value.told == (
+        assert failure.value.client_message == (
             "Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256"
         )
 
@@ -160,16 +160,16 @@ def test_delegation_tokens() -> None:
         session, lifetime_ms = bench.by_scram(mechanism, "id", password, is_token=True)
         assert (session, lifetime_ms) == (Session(mechanism, "User:alice", 100.0, 105.0, is_by_token=True), 5000)
     for name, shown, is_token in (("id", password, False), ("id", "x", True), ("other", password, True)):
-        with pytest.raises(LoginFailed):
+        with pytest.raises(LoginFailedError):
             bench.by_scram("SCRAM-SHA-256", name, shown, is_token=is_token)
     bench.clock.now_s += 6
-    with pytest.raises(LoginFailed):
+    with pytest.raises(LoginFailedError):
         bench.by_scram("SCRAM-SHA-256", "id", password, is_token=True)
 
 
 def test_passwords_in_a_jaas_file() -> None:
     bench = Bench(plain_sasl_jaas_config=PASSWORDS)
-    with pytest.raises(LoginFailed):
+    with pytest.raises(LoginFailedError):
         bench.by_plain("carol", "c")
     properties = {
         "sasl.enabled.mechanisms": "PLAIN",
@@ -177,7 +177,7 @@ def test_passwords_in_a_jaas_file() -> None:
         # As in Kafka, this one counts for no listener.
         "sasl.jaas.config": PASSWORDS,
     }
-    bench.demands = SaslDemands("EXTERNAL", properties, bench.read, surroundings(bench.clock))
+    bench.demands = SaslListenerConfig("EXTERNAL", properties, bench.read, surroundings(bench.clock))
     assert bench.by_plain("carol", "c")[0] is not None
 
 

@@ -8,10 +8,10 @@ import pytest
 
 from broker.security.mechanisms import (
     BearerServer,
+    CredentialsRejectedError,
     Identity,
-    InvalidToken,
+    InvalidTokenError,
     PlainServer,
-    Refused,
     SaslServer,
     ScramSecret,
     ScramServer,
@@ -46,9 +46,9 @@ def test_scram(mechanism: ScramMechanism) -> None:
         server = ScramServer(mechanism, lambda _, name, is_token: secret, nonce)
         assert log_in(ScramClient(login, "client"), server) == Identity("alice")
     wrong = ScramClient(ScramLogin(mechanism, "alice", "crayon"), "client")
-    with pytest.raises(Refused) as refusal:
+    with pytest.raises(CredentialsRejectedError) as refusal:
         log_in(wrong, ScramServer(mechanism, lambda _, name, is_token: secret, "one"))
-    assert refusal.value.told is None
+    assert refusal.value.client_message is None
     assert "hidden" in repr(secret)
 
 
@@ -79,19 +79,19 @@ def exchange(change: Callable[[bytes], bytes], secret: ScramSecret | None = None
 def test_scram_with_a_last_message_of_another_exchange(change: Callable[[bytes], bytes]) -> None:
     """The server that did not check the nonce is CVE-2024-56128."""
     assert exchange(bytes).identity == Identity("alice")
-    with pytest.raises(Refused):
+    with pytest.raises(CredentialsRejectedError):
         exchange(change)
 
 
 def test_scram_of_nobody_fails_at_the_end_only() -> None:
     nobody = secret_of(SCRAM_SHA_256)._replace(identity=None)
-    with pytest.raises(Refused, match="unknown, or a wrong password"):
+    with pytest.raises(CredentialsRejectedError, match="unknown, or a wrong password"):
         exchange(bytes, nobody)
 
 
 def test_scram_goes_nowhere_after_its_end() -> None:
     server = exchange(bytes)
-    with pytest.raises(Refused):
+    with pytest.raises(CredentialsRejectedError):
         server.evaluate(b"n,,n=alice,r=abc")
 
 
@@ -110,13 +110,13 @@ def test_scram_of_an_older_librdkafka() -> None:
 def test_nobody_is_another_than_he_says() -> None:
     """CVE-2017-12610."""
     plain = PlainServer({"alice": "a", "bob": "b"})
-    with pytest.raises(Refused, match="alice asks to be bob"):
+    with pytest.raises(CredentialsRejectedError, match="alice asks to be bob"):
         plain.evaluate(b"bob\0alice\0a")
     server = ScramServer(SCRAM_SHA_256, lambda _, name, is_token: secret_of(SCRAM_SHA_256), "server")
-    with pytest.raises(Refused, match="alice asks to be bob"):
+    with pytest.raises(CredentialsRejectedError, match="alice asks to be bob"):
         server.evaluate(b"n,a=bob,n=alice,r=client")
     bearer = BearerServer(lambda token: Identity("alice"))
-    with pytest.raises(Refused, match="alice asks to be bob"):
+    with pytest.raises(CredentialsRejectedError, match="alice asks to be bob"):
         bearer.evaluate(b"n,a=bob,\x01auth=Bearer t\x01\x01")
     assert plain.identity is server.identity is bearer.identity is None
 
@@ -126,9 +126,9 @@ def test_plain() -> None:
     assert log_in(PlainClient("alice", "secret"), PlainServer(passwords)) == Identity("alice")
     assert PlainServer(passwords).evaluate(b"alice\0alice\0secret") == b""
     for name, password in (("alice", "Secret"), ("bob", "secret"), ("empty", "x"), ("empty", ""), ("", "secret")):
-        with pytest.raises(Refused) as refusal:
+        with pytest.raises(CredentialsRejectedError) as refusal:
             PlainServer(passwords).evaluate(encode_plain(name, password))
-        assert "ecret" not in f"{refusal.value}{refusal.value.told}"
+        assert "ecret" not in f"{refusal.value}{refusal.value.client_message}"
 
 
 def test_plain_outside_ascii() -> None:
@@ -138,14 +138,14 @@ def test_plain_outside_ascii() -> None:
         assert log_in(PlainClient("alice", password), PlainServer(passwords)) == Identity("alice")
     assert log_in(PlainClient("eve", "\u00e4"), PlainServer(passwords)) == Identity("eve")
     for password in ("password", "p\u00c3\u0083\u00c2\u00a4ssword", "p\ufffdssword"):
-        with pytest.raises(Refused):
+        with pytest.raises(CredentialsRejectedError):
             log_in(PlainClient("alice", password), PlainServer(passwords))
 
 
 def test_a_bearer_token_that_is_refused() -> None:
     def validate(token: str) -> Identity:
         if token != "good":
-            raise InvalidToken("bad", "insufficient_scope", "[kafka]")
+            raise InvalidTokenError("bad", "insufficient_scope", "[kafka]")
         return Identity("alice", 5000)
 
     assert log_in(BearerClient("good", {}), BearerServer(validate)) == Identity("alice", 5000)
@@ -153,9 +153,9 @@ def test_a_bearer_token_that_is_refused() -> None:
     refusal = server.evaluate(client.respond(b"") or b"")
     assert refusal == b'{"status":"insufficient_scope", "scope":"[kafka]"}'
     assert client.respond(refusal) == b"\x01"
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(CredentialsRejectedError) as refused:
         server.evaluate(b"\x01")
-    assert refused.value.told == refusal.decode()
+    assert refused.value.client_message == refusal.decode()
 
 
 def test_a_server_that_does_not_know_the_password() -> None:

@@ -8,7 +8,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance, ResourceType
 from broker.metadata.publishers import LoaderManifest
 from broker.telemetry import subscriptions as module
-from broker.telemetry.subscriptions import Push, Subscriptions, Wanted
+from broker.telemetry.subscriptions import ClientSubscription, PushRequest, Subscriptions
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import METADATA_TOPIC_ID, ZERO_UUID, Uuid
 from protocol.metadata.configs import ConfigRecord
@@ -39,12 +39,12 @@ class Cluster:
         self.image = delta.apply(MetadataProvenance())
         self.subscriptions.on_metadata(delta, self.image, LoaderManifest(is_snapshot=False))
 
-    def ask(self) -> Wanted:
+    def ask(self) -> ClientSubscription:
         return self.subscriptions.ask(ID, CLIENT)[1]
 
     def push(self, subscription_id: int, *, compression: int = 0, size: int = 10, is_last: bool = False) -> ErrorCode:
         try:
-            self.subscriptions.push(ID, Push(subscription_id, compression, size, is_last), CLIENT)
+            self.subscriptions.push(ID, PushRequest(subscription_id, compression, size, is_last), CLIENT)
         except ApiError as error:
             return error.code
         return ErrorCode.NONE
@@ -110,7 +110,7 @@ def test_pushes_that_are_refused(cluster: Cluster) -> None:
     cluster.ask()  # at once, to learn the right one
     for reserved in (ZERO_UUID, METADATA_TOPIC_ID):
         with pytest.raises(ApiError):
-            cluster.subscriptions.push(reserved, Push(1, 0, 1), CLIENT)
+            cluster.subscriptions.push(reserved, PushRequest(1, 0, 1), CLIENT)
 
 
 def test_who_is_silent_or_too_many_are_forgotten(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:

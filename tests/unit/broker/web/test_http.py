@@ -15,7 +15,7 @@ import pytest
 from broker.environment.environment import SystemClock, ThreadExecutor
 from broker.network.sockets import bind
 from broker.web import http
-from broker.web.http import Answer, Blocks, Handler, HttpServer
+from broker.web.http import Blocks, Handler, HttpResponse, HttpServer
 from tests.support.waiting import until
 
 DEADLINE_S = 30.0
@@ -54,14 +54,14 @@ async def _read_answer(reader: asyncio.StreamReader) -> tuple[bytes, bytes]:
     return head, await reader.readexactly(size)
 
 
-async def fail() -> Answer:
+async def fail() -> HttpResponse:
     raise ValueError("an error of ours")
 
 
 @asynccontextmanager
 async def serving(**more: Handler) -> AsyncIterator[Served]:
     executor = ThreadExecutor(1)
-    handlers: dict[str, Handler] = {"/ok": lambda: Answer(200, b"fine\n"), "/fails": fail}
+    handlers: dict[str, Handler] = {"/ok": lambda: HttpResponse(200, b"fine\n"), "/fails": fail}
     handlers.update({f"/{path}": handler for path, handler in more.items()})
     server = HttpServer(handlers, SystemClock(), executor)
     bound = bind("127.0.0.1", 0)
@@ -134,9 +134,9 @@ async def test_every_answer_has_a_date_and_a_refused_method_those_that_are_taken
 async def test_a_client_that_closes_its_side_gets_its_answers(
     data: bytes, expected: list[bytes], waits_s: float
 ) -> None:
-    async def slow() -> Answer:
+    async def slow() -> HttpResponse:
         await asyncio.sleep(0.02)
-        return Answer(200, b"slow\n")
+        return HttpResponse(200, b"slow\n")
 
     async with serving(slow=slow) as served:
         reader, writer = await served.connect()
@@ -173,7 +173,7 @@ async def test_half_a_request_and_an_end_is_no_request() -> None:
 async def test_a_large_answer_is_packed_for_who_asks_for_it(accepted: bytes, is_packed: bool) -> None:
     blocks = [b"a line\n" * 1000, b"another\n" * 100_000]
     executor = ThreadExecutor(1)
-    async with serving(large=lambda: Answer(200, Blocks(blocks, executor))) as served:
+    async with serving(large=lambda: HttpResponse(200, Blocks(blocks, executor))) as served:
         request = b"GET /large HTTP/1.0\r\naccept-encoding: " + accepted + b"\r\n\r\n"
         head, _, body = (await served.say(request)).partition(b"\r\n\r\n")
         assert f"content-length: {len(body)}".encode() in head
@@ -212,11 +212,11 @@ async def test_a_head_without_end_is_cut_off() -> None:
 async def test_requests_of_a_connection_are_answered_one_after_the_other() -> None:
     order: list[int] = []
 
-    async def slow() -> Answer:
+    async def slow() -> HttpResponse:
         order.append(1)
         await asyncio.sleep(0.02)
         order.append(2)
-        return Answer(200, b"slow\n")
+        return HttpResponse(200, b"slow\n")
 
     async with serving(slow=slow) as served:
         reader, writer = await served.connect()
@@ -245,9 +245,9 @@ async def test_who_says_nothing_or_trickles_is_disconnected(monkeypatch: pytest.
 
 
 async def test_who_does_not_read_the_answer_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http, "ANSWER_S", 0.1)
+    monkeypatch.setattr(http, "RESPONSE_S", 0.1)
     large = bytes(64 * 1024 * 1024)
-    async with serving(large=lambda: Answer(200, large)) as served:
+    async with serving(large=lambda: HttpResponse(200, large)) as served:
         _, writer = await served.connect()
         writer.transport.pause_reading()  # type: ignore[attr-defined]
         writer.write(b"GET /large HTTP/1.1\r\nhost: x\r\n\r\n")
@@ -276,9 +276,9 @@ async def test_one_connection_too_many_costs_the_one_that_was_silent_for_longest
 async def test_while_all_are_busy_one_more_is_refused() -> None:
     release = asyncio.Event()
 
-    async def wait() -> Answer:
+    async def wait() -> HttpResponse:
         await release.wait()
-        return Answer(200, b"late\n")
+        return HttpResponse(200, b"late\n")
 
     async with serving(wait=wait) as served:
         connections = [await served.connect() for _ in range(http.CONNECTIONS_MAX)]

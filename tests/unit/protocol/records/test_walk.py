@@ -12,7 +12,14 @@ from protocol.errors import DecodeError
 from protocol.records import walk
 from protocol.records.native import native as _native
 from protocol.records.record import RawRecord, decode_records_pure, encode_record
-from protocol.records.walk import INT64_MAX, INT64_MIN, NO_KEY, TIMESTAMP_OUT_OF_RANGE, MalformedRecords, RecordFault
+from protocol.records.walk import (
+    INT64_MAX,
+    INT64_MIN,
+    NO_KEY,
+    TIMESTAMP_OUT_OF_RANGE,
+    MalformedRecordsError,
+    RecordFault,
+)
 from tests.support.needs import needs
 from tests.unit.protocol.records.strategies import junk, payloads
 
@@ -89,7 +96,7 @@ class TestWalk:
 
 
 def test_walk_records_names_the_fault() -> None:
-    with pytest.raises(MalformedRecords, match="record 1 of the batch is invalid: its offset delta") as caught:
+    with pytest.raises(MalformedRecordsError, match="record 1 of the batch is invalid: its offset delta") as caught:
         walk.walk_records(encode_record(0, 0, b"", b"", []) + encode_record(5, 0, b"", b"", []), 2, 0)
     assert (caught.value.fault, caught.value.index) == (walk.BAD_OFFSET_DELTA, 1)
 

@@ -73,13 +73,13 @@ async def test_a_large_answer_is_kept_until_something_changes(
 ) -> None:
     monkeypatch.setattr(metadata, "PARTITIONS_AT_ONCE", 2)
     described: list[str] = []
-    describe = metadata._described
+    describe = metadata._describe
 
     def counted(topic: TopicImage) -> metadata.Topic:
         described.append(topic.name)
         return describe(topic)
 
-    monkeypatch.setattr(metadata, "_described", counted)
+    monkeypatch.setattr(metadata, "_describe", counted)
     stats = node.dispatcher.served[METADATA].stats
     first = await ask(client, topics=None)
     errors = dict(stats.errors)

@@ -155,7 +155,7 @@ async def test_a_plain_batch_is_answered_as_by_all_the_steps(
     answers: list[list[ProduceResponse.PartitionProduceResponse]] = []
     for is_short in (True, False):
         if not is_short:
-            monkeypatch.setattr(produce_handler, "_handle_plain", lambda *_: None)
+            monkeypatch.setattr(produce_handler, "_handle_single_batch", lambda *_: None)
         directory = tmp_path / str(is_short)
         directory.mkdir()
         async with mini_node(directory) as running:

@@ -14,9 +14,9 @@ from broker.environment.environment import SystemClock, ThreadExecutor
 from broker.environment.time_slicing import SLICE_S
 from broker.network.server.connection import Connection
 from broker.network.server.listeners import Server, ServerLimits
-from broker.network.server.outcome import CloseConnection, Frame, Outcome, Parked, Parts
+from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, Parked, Parts
 from broker.network.sockets import bind
-from broker.security.incoming import OPEN, Incoming
+from broker.security.listener_security import OPEN, ListenerSecurity
 
 
 class Toy:
@@ -41,13 +41,13 @@ class Toy:
                 time.sleep(SLICE_S)
                 return answer([name])
             case b"p":
-                return Parked(self.future(name), lambda future: answer([future.result()]), cancel_when_gone=True)
+                return Parked(self.future(name), lambda future: answer([future.result()]), cancel_on_disconnect=True)
             case b"h":
                 return self._held(name)
             case b"n":
                 return None
             case b"x":
-                raise CloseConnection("refused")
+                raise CloseConnectionError("refused")
             case _:
                 raise ValueError("an error of ours")
 
@@ -98,7 +98,7 @@ class Harness:
 
 
 @asynccontextmanager
-async def serving(limits: ServerLimits | None = None, security: Incoming = OPEN) -> AsyncIterator[Harness]:
+async def serving(limits: ServerLimits | None = None, security: ListenerSecurity = OPEN) -> AsyncIterator[Harness]:
     toy, executor = Toy(), ThreadExecutor()
     server = Server(toy.start, limits or ServerLimits(), SystemClock(), executor)
     bound = bind("127.0.0.1", 0)

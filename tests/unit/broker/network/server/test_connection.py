@@ -321,7 +321,7 @@ async def test_who_waits_may_send_no_end_of_requests() -> None:
         await until(lambda: harness.server.quota.waiting == 1)
         size, sent = 100_000, 200
         second.send(*[b"a" + bytes(size)] * sent)
-        (waiting,) = [each for each in harness.server.connections if not each.has_place]
+        (waiting,) = [each for each in harness.server.connections if not each.is_admitted]
         await until(lambda: waiting.queued_requests > 0)
         await asyncio.sleep(0.05)
         assert waiting.queued_requests * size <= 4 * SCRATCH_BYTES

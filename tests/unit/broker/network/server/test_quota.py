@@ -6,14 +6,14 @@ import math
 
 import pytest
 
-from broker.network.server.quota import TURN_WAIT_MAX_S, ConnectionLimits, ConnectionQuota, ListenerLimits, Pace
+from broker.network.server.quota import TURN_WAIT_MAX_S, ConnectionLimits, ConnectionQuota, ListenerLimits, RateLimiter
 
 
 class Peer:
     def __init__(self, listener_name: str = "PLAINTEXT", client_host: str = "1.1.1.1") -> None:
         self.listener_name = listener_name
         self.client_host = client_host
-        self.has_place = False
+        self.is_admitted = False
 
 
 def arrived(quota: ConnectionQuota[Peer], *names: str) -> list[Peer]:
@@ -27,7 +27,7 @@ def arrived(quota: ConnectionQuota[Peer], *names: str) -> list[Peer]:
 
 
 def places(peers: list[Peer]) -> list[bool]:
-    return [peer.has_place for peer in peers]
+    return [peer.is_admitted for peer in peers]
 
 
 def test_connections_above_the_limit_wait_for_a_place_in_order() -> None:
@@ -97,7 +97,7 @@ def test_everybody_waits_until_the_node_serves() -> None:
 
 
 def test_turns_come_at_a_rate() -> None:
-    pace = Pace()
+    pace = RateLimiter()
     # A second's worth at once, the rest one after the other.
     assert [pace.delay_s(4, 100.0) for _ in range(6)] == [0.0, 0.0, 0.0, 0.0, 0.25, 0.5]
     assert pace.delay_s(4, 101.0) == 0.0
@@ -106,7 +106,7 @@ def test_turns_come_at_a_rate() -> None:
 
 def test_who_would_wait_for_too_long_takes_no_turn() -> None:
     """Else whoever connects and hangs up, again and again, would keep all others out for hours."""
-    pace = Pace()
+    pace = RateLimiter()
     delays = [pace.delay_s(10, 100.0) for _ in range(10_000)]
     assert max(delay for delay in delays if delay < math.inf) == pytest.approx(TURN_WAIT_MAX_S, abs=0.1)
     assert delays[-1] == math.inf

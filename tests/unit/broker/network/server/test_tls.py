@@ -15,12 +15,12 @@ from unittest.mock import Mock
 import pytest
 
 from broker.network.server.connection import Connection
+from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S
 from broker.network.server.limits import SLOW_SENDER_GRACE_S
 from broker.network.server.listeners import ServerLimits
-from broker.network.server.newcomers import PROOF_S
 from broker.network.server.quota import ConnectionLimits
 from broker.network.tls import TlsTransport
-from broker.security.incoming import Incoming
+from broker.security.listener_security import ListenerSecurity
 from client.credentials.contexts import server_context
 from client.credentials.outgoing import Outgoing, read_file
 from client.credentials.stores import read_stores
@@ -34,12 +34,12 @@ STRANGER = Authority().identity("x@y")
 NAMELESS = Outgoing("SSL", AUTHORITY.trust)
 MUTUAL = {**SERVER, **AUTHORITY.trust, "ssl.client.auth": "required"}
 
-assert PROOF_S < SLOW_SENDER_GRACE_S
+assert AUTHENTICATION_TIMEOUT_S < SLOW_SENDER_GRACE_S
 
 
 @pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
 async def test_frames_of_any_size_in_pieces_of_any_size(version: str) -> None:
-    async with serving(security=Incoming("SSL", {**SERVER, "ssl.enabled.protocols": version})) as harness:
+    async with serving(security=ListenerSecurity("SSL", {**SERVER, "ssl.enabled.protocols": version})) as harness:
         client = await harness.connect(NAMELESS.tls())
         assert client.writer.get_extra_info("ssl_object").version() == version
         bodies = [b"a" + os.urandom(size) for size in (0, 1, 100, 16_379, 70_000, 3, 300_000, 1_000_000, 2)]
@@ -54,7 +54,7 @@ async def test_frames_of_any_size_in_pieces_of_any_size(version: str) -> None:
 
 
 async def test_a_client_that_does_not_read_is_waited_for() -> None:
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         harness.toy.parts[b"big"] = [bytes(3 * 1024 * 1024), b"end"]
         client = await harness.connect(NAMELESS.tls())
         client.send(*[b"abig"] * 20)
@@ -66,7 +66,7 @@ async def test_a_client_that_does_not_read_is_waited_for() -> None:
 
 async def test_a_client_is_who_its_certificate_names() -> None:
     rules = {"ssl.principal.mapping.rules": "RULE:^CN=([^,]+),.*$/$1/L"}
-    async with serving(security=Incoming("SSL", {**MUTUAL, **rules})) as harness:
+    async with serving(security=ListenerSecurity("SSL", {**MUTUAL, **rules})) as harness:
         known = Outgoing("SSL", {**AUTHORITY.trust, **AUTHORITY.identity("x@y", common_name="Billing")})
         client = await harness.connect(known.tls())
         client.send(b"aone")
@@ -88,7 +88,7 @@ async def test_a_client_is_who_its_certificate_names() -> None:
 )
 async def test_why_a_handshake_failed_is_told(client: Outgoing, cause: str, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
-    async with serving(security=Incoming("SSL", {**MUTUAL, "ssl.enabled.protocols": "TLSv1.3"})) as harness:
+    async with serving(security=ListenerSecurity("SSL", {**MUTUAL, "ssl.enabled.protocols": "TLSv1.3"})) as harness:
         await asyncio.to_thread(_fail_to_connect, harness.port, client)
         await until(lambda: harness.server.failed_authentications["PLAINTEXT"] == 1)
         assert cause in caplog.text
@@ -139,7 +139,7 @@ def _fail_to_connect(port: int, security: Outgoing) -> None:
 
 async def test_plain_text_on_a_port_of_tls_is_told(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         client = await harness.connect()
         client.send(b"aone")
         assert await client.is_closed()
@@ -147,7 +147,7 @@ async def test_plain_text_on_a_port_of_tls_is_told(caplog: pytest.LogCaptureFixt
 
 
 async def test_who_only_looks_whether_somebody_listens_is_no_failure() -> None:
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         client = await harness.connect()
         client.writer.close()
         await until(lambda: harness.server.closed_count["PLAINTEXT"] == 1)
@@ -155,15 +155,15 @@ async def test_who_only_looks_whether_somebody_listens_is_no_failure() -> None:
 
 
 async def test_a_handshake_that_never_ends_is_cut_off() -> None:
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         served, silent = await harness.connect(NAMELESS.tls()), await harness.connect()
         served.send(b"aone")
         await served.receive()
         await until(lambda: harness.server.connection_count == 2)
-        newcomers, now_s = harness.server.newcomers, harness.server.wheel.now_s
-        newcomers.tick(now_s + PROOF_S - 1)
+        handshakes, now_s = harness.server.handshakes, harness.server.wheel.now_s
+        handshakes.tick(now_s + AUTHENTICATION_TIMEOUT_S - 1)
         assert harness.server.connection_count == 2
-        newcomers.tick(now_s + PROOF_S + 1)
+        handshakes.tick(now_s + AUTHENTICATION_TIMEOUT_S + 1)
         assert await silent.is_closed()
         served.send(b"atwo")
         assert await served.receive() == b"two"
@@ -171,12 +171,12 @@ async def test_a_handshake_that_never_ends_is_cut_off() -> None:
 
 async def test_a_handshake_waits_for_the_connection_s_turn() -> None:
     limits = ServerLimits(connections=ConnectionLimits(max_connections=1))
-    async with serving(limits, Incoming("SSL", SERVER)) as harness:
+    async with serving(limits, ListenerSecurity("SSL", SERVER)) as harness:
         first = await harness.connect(NAMELESS.tls())
         second = asyncio.ensure_future(harness.connect(NAMELESS.tls()))
         await until(lambda: harness.server.accepted["PLAINTEXT"] == 2)
         await asyncio.sleep(0.02)
-        harness.server.newcomers.tick(harness.server.wheel.now_s + PROOF_S + 1)
+        harness.server.handshakes.tick(harness.server.wheel.now_s + AUTHENTICATION_TIMEOUT_S + 1)
         assert not second.done()
         first.writer.close()
         client = await second
@@ -185,7 +185,7 @@ async def test_a_handshake_waits_for_the_connection_s_turn() -> None:
 
 
 async def test_new_certificates_are_for_new_connections() -> None:
-    security = Incoming("SSL", SERVER)
+    security = ListenerSecurity("SSL", SERVER)
     async with serving(security=security) as harness:
         old = await harness.connect(NAMELESS.tls())
         successor = Authority()
@@ -206,7 +206,7 @@ async def _is_served(harness: Harness, security: Outgoing) -> None:
 async def test_a_client_that_the_rules_have_no_name_for_is_refused(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     rules = {"ssl.principal.mapping.rules": "RULE:^CN=([^,]+)$/$1/"}
-    async with serving(security=Incoming("SSL", {**MUTUAL, **rules})) as harness:
+    async with serving(security=ListenerSecurity("SSL", {**MUTUAL, **rules})) as harness:
         client = await harness.connect(Outgoing("SSL", {**AUTHORITY.trust, **AUTHORITY.identity("x@y")}).tls())
         client.send(b"aone")
         assert await client.is_closed()
@@ -216,7 +216,7 @@ async def test_a_client_that_the_rules_have_no_name_for_is_refused(caplog: pytes
 
 async def test_a_failure_that_comes_again_and_again_is_told_once(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         for _ in range(3):
             client = await harness.connect()
             client.send(b"aone")
@@ -232,7 +232,7 @@ async def test_a_damaged_handshake_harms_nobody_else() -> None:
     with pytest.raises(ssl.SSLWantReadError):
         context.wrap_bio(to_client, to_server, server_hostname="localhost").do_handshake()
     hello = to_server.read()
-    async with serving(security=Incoming("SSL", SERVER)) as harness:
+    async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         for _ in range(100):
             damaged = bytearray(hello)
             for _ in range(random.randrange(1, 9)):
@@ -256,15 +256,15 @@ async def test_a_client_that_resumes_its_session_is_still_known() -> None:
             assert secured.recv(100) and secured.session_reused is (session is not None)
             return secured.session
 
-    async with serving(security=Incoming("SSL", MUTUAL)) as harness:
+    async with serving(security=ListenerSecurity("SSL", MUTUAL)) as harness:
         names: list[str] = []
-        proven = harness.server.proven
+        proven = harness.server.on_authenticated
 
         def remember(connection: Connection) -> None:
             names.append(connection.principal)
             proven(connection)
 
-        harness.server.proven = remember  # type: ignore[method-assign]
+        harness.server.on_authenticated = remember  # type: ignore[method-assign]
         session = await asyncio.to_thread(connect, harness.port, None)
         await asyncio.to_thread(connect, harness.port, session)
         assert names == ["User:CN=billing,OU=Tests,O=Example"] * 2

@@ -8,7 +8,7 @@ import pytest
 
 from broker.security.quotas import client_quotas
 from broker.security.quotas.client_quotas import IDLE_MS, NO_CHARGE, MutationQuota, Quota
-from broker.security.quotas.limits import Share
+from broker.security.quotas.limits import QuotaKey
 from broker.security.quotas.rates import Windows
 from protocol.errors import ApiError, ErrorCode
 from tests.support.clock import ManualClock
@@ -75,7 +75,7 @@ def test_who_is_idle_is_forgotten() -> None:
     clock.now_s += IDLE_MS / 2000
     made.record("u", "b", 1)
     clock.now_s += IDLE_MS / 2000
-    assert [share for share, _ in made.usages()] == [Share("", "b")]
+    assert [share for share, _ in made.usages()] == [QuotaKey("", "b")]
 
 
 # Changes to topics.

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
-from broker.security.quotas.limits import Limits, Share
+from broker.security.quotas.limits import Limits, QuotaKey
 
 KEY, OTHER = "producer_byte_rate", "consumer_byte_rate"
 NAMES = (None, "a", "b")
@@ -53,7 +53,7 @@ def test_the_most_specific_quota_holds(chosen: set[QuotaEntity], user: str, clie
     assert limit == (None if holding is None else limits[holding])
     if holding is not None:
         kinds = {kind for kind, _ in holding}
-        assert found == Share(user if USER in kinds else "", client_id if CLIENT_ID in kinds else "")
+        assert found == QuotaKey(user if USER in kinds else "", client_id if CLIENT_ID in kinds else "")
 
 
 CHANGES = st.lists(st.tuples(st.sampled_from(ENTITIES), st.dictionaries(st.sampled_from((KEY, OTHER)), st.just(1.0))))
@@ -72,16 +72,16 @@ def test_changes_lead_to_the_same_as_a_new_start(changes: list[tuple[QuotaEntity
 def test_other_quotas_and_those_by_address_do_not_count() -> None:
     entities = {entity("", None): {OTHER: 1.0}, ((IP, None),): {KEY: 2.0}}
     assert not limits_of(entities)
-    assert limits_of(entities).of("u", "c") == (Share("", "c"), None)
+    assert limits_of(entities).of("u", "c") == (QuotaKey("", "c"), None)
 
 
 def test_a_client_without_an_id_has_the_quota_of_its_user() -> None:
     limits = limits_of({entity("u", None): {KEY: 1.0}, entity(None): {KEY: 2.0}, entity("", None): {KEY: 3.0}})
-    assert limits.of("u", "") == (Share("u", ""), 2.0)
-    assert limits_of({entity("", None): {KEY: 3.0}}).of("u", "") == (Share("", ""), None)
+    assert limits.of("u", "") == (QuotaKey("u", ""), 2.0)
+    assert limits_of({entity("", None): {KEY: 3.0}}).of("u", "") == (QuotaKey("", ""), None)
 
 
 def test_others_are_counted_as_those_who_have_a_limit() -> None:
-    assert limits_of({entity("a"): {KEY: 1.0}}).of("b", "c") == (Share("b", ""), None)
-    assert limits_of({entity("a", "a"): {KEY: 1.0}}).of("b", "c") == (Share("b", "c"), None)
-    assert limits_of({entity("a"): {KEY: 1.0}, entity("", "a"): {KEY: 1.0}}).of("b", "c") == (Share("", "c"), None)
+    assert limits_of({entity("a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("b", ""), None)
+    assert limits_of({entity("a", "a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("b", "c"), None)
+    assert limits_of({entity("a"): {KEY: 1.0}, entity("", "a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("", "c"), None)

@@ -3,7 +3,7 @@
 import pytest
 
 from broker.environment.environment import SystemClock
-from broker.web.metrics.further_names import FurtherName
+from broker.web.metrics.aliases import Alias
 from broker.web.metrics.page import ALL_TOPICS, LINES_PER_BLOCK, Samples, Slices, labels_text
 from tests.support.metrics_page import samples_of
 
@@ -63,7 +63,7 @@ def test_what_the_table_does_not_know_cannot_be_said() -> None:
 
 
 def test_a_page_has_an_end() -> None:
-    samples = Samples(room_bytes=100_000)
+    samples = Samples(free_bytes=100_000)
     for partition in range(10_000):
         samples.add(SIZE, 1, "a-topic", str(partition))
     assert 0 < samples.dropped < 10_000
@@ -79,7 +79,7 @@ def test_a_page_has_an_end() -> None:
 )
 def test_no_name_makes_another_line_or_label(text: str) -> None:
     """Group ids are whatever clients like."""
-    samples = Samples(further_names={SIZE: [FurtherName("log_size", "untyped")]})
+    samples = Samples(aliases={SIZE: [Alias("log_size", "untyped")]})
     samples.add("kafka_consumergroup_lag_sum", 1, text, "t")
     samples.columns([SIZE]).add(labels_text(("topic", "partition"), (text, "0")), (5,))
     found = [(each.name, each.labels, each.value) for each in samples_of(written(samples))]
@@ -98,7 +98,7 @@ def test_a_path_that_is_no_text_costs_its_odd_characters_only() -> None:
 
 def test_columns_are_lines_of_several_metrics_and_have_an_end() -> None:
     names = [SIZE, "kafka_log_log_logendoffset"]
-    samples = Samples(room_bytes=20_000)
+    samples = Samples(free_bytes=20_000)
     columns = samples.columns(names)
     for partition in range(1000):
         columns.add(labels_text(("topic", "partition"), ("t", str(partition))), (partition, 7))
@@ -121,9 +121,7 @@ def test_numbers_are_written_as_prometheus_reads_them() -> None:
 
 
 def test_a_metric_has_the_same_lines_under_each_of_its_names() -> None:
-    samples = Samples(
-        further_names={SIZE: [FurtherName("log_size", "untyped"), FurtherName("kafka_log_Log_Size", "gauge")]}
-    )
+    samples = Samples(aliases={SIZE: [Alias("log_size", "untyped"), Alias("kafka_log_Log_Size", "gauge")]})
     count = LINES_PER_BLOCK + 3
     for partition in range(count):
         samples.add(SIZE, partition, "t", str(partition))

@@ -16,25 +16,25 @@ from typing import Final, Protocol
 
 TURN_S: Final = 0.005
 """How long handshakes take the loop at a stretch."""
-PROOF_S: Final = 10.0
+AUTHENTICATION_TIMEOUT_S: Final = 10.0
 
 
-class Newcomer(Protocol):
+class PendingConnection(Protocol):
     @property
     def is_kept_waiting(self) -> bool:
         """Whether this side is the one to act: it has no time yet, or too many connections are open."""
         ...
 
-    def turn_away(self, reason: str) -> None: ...
+    def reject(self, reason: str) -> None: ...
 
 
-class Newcomers:
+class HandshakeQueue:
     def __init__(self, loop: asyncio.AbstractEventLoop, monotonic: Callable[[], float]) -> None:
         self._loop = loop
         self._monotonic = monotonic
         self._steps: deque[Callable[[], None]] = deque()
         self._is_scheduled = False
-        self._since_s: dict[Newcomer, float] = {}
+        self._since_s: dict[PendingConnection, float] = {}
         """Since when each has had time. Who came first is first."""
 
     def step(self, step: Callable[[], None], *, has_begun: bool = False) -> None:
@@ -63,22 +63,22 @@ class Newcomers:
             self._is_scheduled = False
             self._schedule()
 
-    def begin(self, newcomer: Newcomer, now_s: float) -> None:
+    def begin(self, connection: PendingConnection, now_s: float) -> None:
         """Gives a connection the time for what comes next: its handshake, or its login."""
-        self._since_s.pop(newcomer, None)
-        self._since_s[newcomer] = now_s
+        self._since_s.pop(connection, None)
+        self._since_s[connection] = now_s
 
-    def done(self, newcomer: Newcomer) -> None:
-        self._since_s.pop(newcomer, None)
+    def done(self, connection: PendingConnection) -> None:
+        self._since_s.pop(connection, None)
 
     def tick(self, now_s: float) -> None:
         """Cuts off those that took too long."""
         while self._since_s:
-            newcomer, since_s = next(iter(self._since_s.items()))
-            if now_s - since_s < PROOF_S:
+            connection, since_s = next(iter(self._since_s.items()))
+            if now_s - since_s < AUTHENTICATION_TIMEOUT_S:
                 return
-            if newcomer.is_kept_waiting:
-                self.begin(newcomer, now_s)
+            if connection.is_kept_waiting:
+                self.begin(connection, now_s)
                 continue
-            del self._since_s[newcomer]
-            newcomer.turn_away(f"it has not logged in within {PROOF_S:g} s")
+            del self._since_s[connection]
+            connection.reject(f"it has not logged in within {AUTHENTICATION_TIMEOUT_S:g} s")

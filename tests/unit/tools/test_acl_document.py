@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from broker.api.document import DOCUMENT, rights_document
+from tools.acl_document import DOCUMENT, rights_document
 
 
 def test_the_document_is_fresh() -> None:

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Final
 
 from broker.api.api import ListenerKind, served_on
-from broker.security.needs import Need, Needs
+from broker.security.required_acls import RequiredAcl, RequiredAcls
 from protocol.apis import APIS
 
-DOCUMENT: Final = Path(__file__).resolve().parents[2] / "docs" / "rights.md"
+DOCUMENT: Final = Path(__file__).resolve().parents[1] / "docs" / "rights.md"
 
 _HEAD: Final = """\
 # The rights that each request needs
@@ -33,22 +33,22 @@ def rights_document() -> str:
     ):
         parts.append(f"\n## {title}\n\n| request | whole request | each item |\n|---|---|---|\n")
         for key, api in sorted(served_on(kind).items(), key=lambda item: APIS[item[0]].name):
-            needed = api.needs(kind)
+            needed = api.required_acls(kind)
             if needed.is_left_to_controller:
-                needed = api.needs(ListenerKind.CONTROLLER)
+                needed = api.required_acls(ListenerKind.CONTROLLER)
             parts.append(f"| {APIS[key].name} | {_row(needed)} |\n")
     return "".join(parts)
 
 
-def _row(needed: Needs) -> str:
+def _row(needed: RequiredAcls) -> str:
     return f"{_named(needed.whole)} | {_named(needed.each)}"
 
 
-def _named(needed: Iterable[Need]) -> str:
+def _named(needed: Iterable[RequiredAcl]) -> str:
     return ", ".join(dict.fromkeys(map(_name, needed)))
 
 
-def _name(need: Need) -> str:
+def _name(need: RequiredAcl) -> str:
     operation = _words(need.operation.name)
     if need.instead is not None:
         operation += f" or {_words(need.instead.name)}"

@@ -15,20 +15,20 @@ if TYPE_CHECKING:
     from broker.replication.leader.delayed import DelayedFetch
 
 
-def permitted(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
+def authorize_session(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
     """Returns the session as far as the sender may read it. Whoever says that it is a replica has to prove it for the
     cluster as a whole."""
     if is_follower:
         if context.allows(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
             return session
         session.wake_all()
-        return _Permitted(session, session.partitions)
+        return _AuthorizedFetchContext(session, session.partitions)
     named = [each for each in session.partitions if each.topic is not None]
     refused = context.refused(Operation.READ, ResourceType.TOPIC, named, lambda each: each.topic or "")
-    return _Permitted(session, [each for each in named if each.topic in refused]) if refused else session
+    return _AuthorizedFetchContext(session, [each for each in named if each.topic in refused]) if refused else session
 
 
-class _Permitted(FetchContext):
+class _AuthorizedFetchContext(FetchContext):
     """The partitions that are left. The client is told of the others, which stay in its session."""
 
     __slots__ = ("_refused", "_session")
@@ -52,6 +52,6 @@ class _Permitted(FetchContext):
     def wait(self, fetch: DelayedFetch) -> None:
         self._session.wait(fetch)
 
-    def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
+    def finish(self, responses: Answers) -> tuple[ErrorCode, int, Answers]:
         refusals = [(each, failed(each, ErrorCode.TOPIC_AUTHORIZATION_FAILED)) for each in self._refused.values()]
-        return self._session.finish([*answers, *refusals])
+        return self._session.finish([*responses, *refusals])

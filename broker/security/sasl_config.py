@@ -26,7 +26,7 @@ from protocol.sasl.scram import as_text
 if TYPE_CHECKING:
     from client.credentials.stores import ReadFile
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 HANDLER: Final = "sasl.server.callback.handler.class"
 MAX_REAUTH: Final = "connections.max.reauth.ms"
@@ -35,7 +35,7 @@ _PLAIN_HANDLER: Final = "org.apache.kafka.common.security.plain.internals.PlainS
 _PASSWORDS: Final = "user_"
 
 
-class Surroundings(NamedTuple):
+class LoginContext(NamedTuple):
     """What logins need of the node that they are made at."""
 
     clock: Clock
@@ -44,14 +44,14 @@ class Surroundings(NamedTuple):
     image: Callable[[], MetadataImage]
 
 
-class SaslDemands:
-    """See `broker.security.incoming.Demands` and `broker.security.login.Mechanisms`."""
+class SaslListenerConfig:
+    """See `broker.security.listener_security.Demands` and `broker.security.login.Mechanisms`."""
 
     def __init__(
-        self, listener_name: str, properties: Mapping[str, str], read: ReadFile, surroundings: Surroundings
+        self, listener_name: str, properties: Mapping[str, str], read: ReadFile, context: LoginContext
     ) -> None:
         """`properties` are those of the listener. Raises CredentialsError."""
-        self._surroundings = surroundings
+        self._context = context
         self._sasl = SaslProperties(properties, read, listener_name)
         self.mechanisms = tuple(self._sasl.listed("sasl.enabled.mechanisms", "GSSAPI"))
         if not self.mechanisms:
@@ -60,7 +60,7 @@ class SaslDemands:
         self._max_session_ms = {mechanism: self._sasl.number(mechanism, MAX_REAUTH, 0) for mechanism in self.mechanisms}
 
     def login(self, before: Session | None = None) -> Login | None:
-        clock = self._surroundings.clock
+        clock = self._context.clock
         if before is not None and before.is_renewed and clock.monotonic() < before.began_s + RENEWAL_PAUSE_S:
             return None
         return Login(self, clock.monotonic, clock.wall_ms, before)
@@ -99,7 +99,7 @@ class SaslDemands:
         }
         for name, password in passwords.items():
             if not name or not password:
-                log.warning(
+                logger.warning(
                     "listener %s: the user '%s' of PLAIN has no %s, and cannot log in",
                     self._sasl.listener_name,
                     escape(name),
@@ -112,15 +112,15 @@ class SaslDemands:
         from broker.security.scram_secrets import ScramSecrets
         from broker.security.tokens import TokenSecret
 
-        random, clock = self._surroundings.random, self._surroundings.clock
+        random, clock = self._context.random, self._context.clock
         key = self._sasl.text(mechanism, "delegation.token.secret.key")
         tokens = TokenSecret(key) if key else None
-        secrets = ScramSecrets(self._surroundings.image, clock.wall_ms, tokens, random.uuid())
+        secrets = ScramSecrets(self._context.image, clock.wall_ms, tokens, random.uuid())
         kind = SCRAM_MECHANISMS[mechanism]
         return lambda: ScramServer(kind, secrets.find, as_text(random.uuid()))
 
     def _bearer(self) -> Callable[[], SaslServer]:
         from broker.security.bearer_tokens import validator
 
-        validate = validator(self._sasl, self._surroundings)
+        validate = validator(self._sasl, self._context)
         return lambda: BearerServer(validate)

@@ -13,7 +13,7 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import decode, decode_prefix
-from tests.unit.broker.api.plain.twins import NOW_MS, PARTITIONS, REPLICATED, TOPICS, Twin
+from tests.unit.broker.api.fast_path.twins import NOW_MS, PARTITIONS, REPLICATED, TOPICS, Twin
 
 PRODUCE_VERSIONS: Final = (3, 5, 7, 8, 9, 10, 12, 13, 13, 13)
 FETCH_VERSIONS: Final = (10, 11, 12, 13, 15, 17, 17, 17, 18)

@@ -28,7 +28,7 @@ class _Described(Protocol):
 G = TypeVar("G", bound=_Described)
 
 
-def described_groups(
+def describe_visible_groups(
     request: _Request,
     context: RequestContext,
     describe: Callable[[Sequence[str]], Answer[list[G]]],

@@ -1,7 +1,7 @@
 """Fetch requests of consumers that ask for nothing unusual, from the frame to the answer, with the compiled helper.
 
 Such a request has no session or goes on with one, and wants records near the end of logs that are led here.
-`read_fetch` reads it, and `write_fetched` writes the answer. Nothing is refused here: at anything unusual `answer`
+`read_fetch` reads it, and `write_fetched` writes the answer. Nothing is refused here: at anything unusual `try_fetch`
 returns None, and `fetch.py` finds out what it is.
 
 A request that has to wait is looked at once more when there is something for it. Its session goes on only then.
@@ -37,16 +37,16 @@ TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
 """How many partitions are read in one turn of the loop."""
 
-Answer = Parts | FetchResponse
+Response = Parts | FetchResponse
 Handle = Callable[[FetchRequest, RequestContext], Any]
 
 
-def answer(frame: Frame, context: RequestContext, handle: Handle) -> Answer | DelayedFetch | None:
+def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response | DelayedFetch | None:
     """`handle` is for a request that has waited, and turns out to be unusual then."""
     request = _native.read_fetch(frame)
     if request is None:
         return None
-    found = _find(request, context)
+    found = _read_partitions(request, context)
     if found is None:
         return None
     authorizer = context.node.authorizer
@@ -55,7 +55,7 @@ def answer(frame: Frame, context: RequestContext, handle: Handle) -> Answer | De
     ):
         return None
     if found.size >= found.min_bytes or request[0] <= 0:
-        return _answer(found, context)
+        return _encode_response(found, context)
 
     kept = bytes(frame)
 
@@ -63,8 +63,8 @@ def answer(frame: Frame, context: RequestContext, handle: Handle) -> Answer | De
         if fetch.done():
             return
         try:
-            now = _find(request, context)
-            result = _answer_generally(kept, context, handle) if now is None else _answer(now, context)
+            now = _read_partitions(request, context)
+            result = _take_general_path(kept, context, handle) if now is None else _encode_response(now, context)
         except Exception as error:
             fetch.set_exception(error)  # Whoever asked is answered, whatever it was.
             return
@@ -76,7 +76,7 @@ def answer(frame: Frame, context: RequestContext, handle: Handle) -> Answer | De
     return _wait(request[0], found, context, complete)
 
 
-class _Found(NamedTuple):
+class _FetchResult(NamedTuple):
     """What there is for a request."""
 
     session: FetchSession | None
@@ -92,16 +92,16 @@ class _Found(NamedTuple):
         return [replica.topic_partition.topic for replica in self.replicas]
 
 
-def _find(request: Fetch, context: RequestContext) -> _Found | None:
+def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | None:
     """Reads all partitions. Returns None if there is anything unusual."""
     node, by_id = context.node, context.api_version >= TOPIC_ID_VERSION
-    _, min_bytes, max_bytes, isolation_level, session_id, epoch, asked = request
+    _, min_bytes, max_bytes, isolation_level, session_id, epoch, requested = request
     session = None
     if epoch != FINAL_EPOCH or session_id != NO_SESSION:
-        session = node.fetch_sessions.find_next(session_id, epoch, asked, uses_topic_ids=by_id)
+        session = node.fetch_sessions.find_next(session_id, epoch, requested, uses_topic_ids=by_id)
         if session is None:
             return None
-        asked = session.asked()
+        requested = session.asked()
     room = node.config.fetch_max_bytes
     if context.charges is not None:
         room = int(min(room, context.charges.fetch_max_bytes))
@@ -113,7 +113,7 @@ def _find(request: Fetch, context: RequestContext) -> _Found | None:
     total = 0
     replicas: list[Replica] = []
     fetched: list[Fetched] = []
-    for topic, partition, leader_epoch, offset, _, partition_max in asked:
+    for topic, partition, leader_epoch, offset, _, partition_max in requested:
         replica = find(topic, partition)  # type: ignore[arg-type]
         if replica is None:
             return None
@@ -144,10 +144,10 @@ def _find(request: Fetch, context: RequestContext) -> _Found | None:
         fetched.append((topic, partition, high_watermark, stable_offset, start_offset, size, records))
     if not 0 < len(replicas) <= READ_AT_ONCE or (len(replicas) > 1 and len(set(replicas)) < len(replicas)):
         return None
-    return _Found(session, replicas, asked, fetched, total, min_bytes, is_committed)
+    return _FetchResult(session, replicas, requested, fetched, total, min_bytes, is_committed)
 
 
-def _answer(found: _Found, context: RequestContext) -> Answer:
+def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
     if context.node.authorizer is not None:
         context.node.authorizer.relied_on(found.topics())
     for replica in found.replicas:
@@ -173,16 +173,16 @@ def _answer(found: _Found, context: RequestContext) -> Answer:
 
 
 def _wait(
-    max_wait_ms: int, found: _Found, context: RequestContext, complete: Callable[[DelayedFetch], None]
+    max_wait_ms: int, found: _FetchResult, context: RequestContext, complete: Callable[[DelayedFetch], None]
 ) -> DelayedFetch:
     """Returns a fetch that waits until there is enough."""
     for replica in found.replicas:
         replica.stats.total_fetch_requests += 1
     is_committed, min_bytes = found.is_committed, found.min_bytes
 
-    def available(replica: Replica, asked: Asked) -> int:
+    def available(replica: Replica, requested: Asked) -> int:
         """Returns how much there is now, or very much where one has to look again."""
-        _, _, _, offset, _, partition_max = asked
+        _, _, _, offset, _, partition_max = requested
         log = replica.log
         end_offset = log.last_stable_offset if is_committed else log.high_watermark
         if offset == end_offset:
@@ -190,12 +190,12 @@ def _wait(
         recent = log.locate_recent(offset, partition_max, end_offset)
         return min_bytes if recent is None else recent[2]
 
-    asked = dict(zip(found.replicas, found.asked, strict=True))
+    requested = dict(zip(found.replicas, found.asked, strict=True))
     sizes = dict(zip(found.replicas, [each[5] for each in found.fetched], strict=True))
-    return context.node.replicas.wait_for_data(max_wait_ms, min_bytes, asked, sizes, available, complete)
+    return context.node.replicas.wait_for_data(max_wait_ms, min_bytes, requested, sizes, available, complete)
 
 
-def _answer_generally(frame: bytes, context: RequestContext, handle: Handle) -> Any:
+def _take_general_path(frame: bytes, context: RequestContext, handle: Handle) -> Any:
     version = context.api_version
     _, position = decode_prefix(RequestHeader, request_header_version(FETCH, version), frame, 0)
     request = decode(FetchRequest, version, frame, position)

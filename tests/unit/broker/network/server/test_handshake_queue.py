@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from broker.network.server import newcomers as module
-from broker.network.server.newcomers import PROOF_S, Newcomers
+from broker.network.server import handshake_queue as module
+from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S, HandshakeQueue
 
 
 class Client:
@@ -13,14 +13,14 @@ class Client:
         self.is_kept_waiting = False
         self.is_turned_away = False
 
-    def turn_away(self, reason: str) -> None:
+    def reject(self, reason: str) -> None:
         self.is_turned_away = True
 
 
 async def test_who_has_begun_goes_first_and_a_turn_has_an_end() -> None:
     now_s = 0.0
     done: list[str] = []
-    newcomers = Newcomers(asyncio.get_running_loop(), lambda: now_s)
+    handshakes = HandshakeQueue(asyncio.get_running_loop(), lambda: now_s)
 
     def step(name: str) -> None:
         nonlocal now_s
@@ -28,8 +28,8 @@ async def test_who_has_begun_goes_first_and_a_turn_has_an_end() -> None:
         now_s += module.TURN_S / 2
 
     for name in ("first", "second", "third"):
-        newcomers.step(lambda name=name: step(name))  # type: ignore[misc]
-    newcomers.step(lambda: step("begun"), has_begun=True)
+        handshakes.step(lambda name=name: step(name))  # type: ignore[misc]
+    handshakes.step(lambda: step("begun"), has_begun=True)
     asyncio.get_running_loop().call_soon(done.append, "others")
     for _ in range(4):
         await asyncio.sleep(0)
@@ -40,24 +40,24 @@ async def test_a_step_that_fails_does_not_hold_up_others() -> None:
     done: list[str] = []
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(lambda *_: done.append("told"))
-    newcomers = Newcomers(loop, lambda: 0.0)
-    newcomers.step(lambda: [][1])
-    newcomers.step(lambda: done.append("next"))
+    handshakes = HandshakeQueue(loop, lambda: 0.0)
+    handshakes.step(lambda: [][1])
+    handshakes.step(lambda: done.append("next"))
     for _ in range(3):
         await asyncio.sleep(0)
     assert done == ["told", "next"]
 
 
 async def test_time_runs_only_while_the_client_is_the_one_to_act() -> None:
-    newcomers = Newcomers(asyncio.get_running_loop(), lambda: 0.0)
+    handshakes = HandshakeQueue(asyncio.get_running_loop(), lambda: 0.0)
     silent, waiting = Client(), Client()
     waiting.is_kept_waiting = True
     for each in (silent, waiting):
-        newcomers.begin(each, 0.0)
-    newcomers.tick(PROOF_S)
+        handshakes.begin(each, 0.0)
+    handshakes.tick(AUTHENTICATION_TIMEOUT_S)
     assert silent.is_turned_away and not waiting.is_turned_away
     waiting.is_kept_waiting = False
-    newcomers.tick(2 * PROOF_S - 1)
+    handshakes.tick(2 * AUTHENTICATION_TIMEOUT_S - 1)
     assert not waiting.is_turned_away
-    newcomers.tick(2 * PROOF_S)
+    handshakes.tick(2 * AUTHENTICATION_TIMEOUT_S)
     assert waiting.is_turned_away

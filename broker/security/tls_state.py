@@ -18,14 +18,14 @@ from client.credentials.stores import KEYSTORE, TRUSTSTORE, Now, Properties, Rea
 from client.credentials.trial import check_handshake
 
 
-class Terms(NamedTuple):
+class TlsState(NamedTuple):
     context: ssl.SSLContext
     mapper: PrincipalMapper
     stores: Stores
     properties: Properties
 
     def __repr__(self) -> str:
-        return "Terms"
+        return "TlsState"
 
     @property
     def certificate(self) -> Certificate:
@@ -33,37 +33,37 @@ class Terms(NamedTuple):
         return read_pem(self.stores.key.certificates[0])
 
 
-def terms_of(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> Terms:
+def load_tls_state(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> TlsState:
     """Raises CredentialsError."""
     try:
         mapper = PrincipalMapper(properties.get("ssl.principal.mapping.rules", DEFAULT))
     except MappingError as error:
         raise CredentialsError(str(error)) from None
     stores = read_stores(properties, read, now_ms)
-    return Terms(server_context(properties, stores), mapper, stores, properties)
+    return TlsState(server_context(properties, stores), mapper, stores, properties)
 
 
-def check_renewal(old: Terms, new: Terms) -> None:
+def check_renewal(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError if a listener that is open cannot go on with the new terms."""
     if old.stores.trusted is None and new.stores.trusted is not None:
         raise CredentialsError(f"{TRUSTSTORE}: the listener was opened without one, and gets none while it is open")
     before, after = old.certificate, new.certificate
     names = [name_of(each.subject) for each in (before, after)]
-    if not _is_true(new.properties, "ssl.allow.dn.changes") and _folded(names[0]) != _folded(names[1]):
+    if not _is_true(new.properties, "ssl.allow.dn.changes") and _normalize(names[0]) != _normalize(names[1]):
         raise CredentialsError(
             f"{KEYSTORE}: the new certificate is that of {names[1]}, and the old one that of {names[0]}; "
             "ssl.allow.dn.changes=true would allow it"
         )
     lost = before.alternative_names - after.alternative_names
     if not _is_true(new.properties, "ssl.allow.san.changes") and lost:
-        lacking = ", ".join(sorted(_shown(tag, name) for tag, name in lost))
+        lacking = ", ".join(sorted(_format_name(tag, name) for tag, name in lost))
         raise CredentialsError(
             f"{KEYSTORE}: the new certificate lacks {lacking}, which the old one has; "
             "ssl.allow.san.changes=true would allow it"
         )
 
 
-def check_among_brokers(old: Terms, new: Terms) -> None:
+def check_inter_broker(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError unless brokers with the old and with the new terms accept each other."""
     for client, server in ((old, new), (new, old)):
         nameless = client_context({**client.properties, IDENTIFICATION: ""}, client.stores)
@@ -77,11 +77,11 @@ def _is_true(properties: Properties, key: str) -> bool:
     return properties.get(key, "false").strip().lower() == "true"
 
 
-def _folded(name: str) -> str:
+def _normalize(name: str) -> str:
     return " ".join(name.lower().split())
 
 
-def _shown(tag: int, name: bytes) -> str:
+def _format_name(tag: int, name: bytes) -> str:
     if tag == 0x87:
         return ".".join(map(str, name)) if len(name) == 4 else name.hex(":", 2)
     return name.decode("utf-8", "replace") if tag in (0x81, 0x82, 0x86) else name.hex()

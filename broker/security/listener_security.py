@@ -1,6 +1,6 @@
 """What a listener demands of those who connect: how they speak, and how they show who they are.
 
-There is one `Incoming` for each listener. It is given new properties when keys or certificates change; connections that
+There is one for each listener. It is given new properties when keys or certificates change; connections that
 are open stay as they are. Counterpart: the ChannelBuilders, DefaultKafkaPrincipalBuilder.
 """
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from broker.security.login import Login, Session
-    from broker.security.terms import Terms
+    from broker.security.tls_state import TlsState
     from client.credentials.stores import Properties, ReadFile
 
-UNPROVEN_BYTES_MAX: Final = 512 * 1024
+UNAUTHENTICATED_BYTES_MAX: Final = 512 * 1024
 """How large a request may be of somebody who has not shown who he is."""
 
 
-class Demands(Protocol):
+class SaslConfig(Protocol):
     """What a listener demands of logins."""
 
     @property
@@ -37,13 +37,13 @@ class Demands(Protocol):
         ...
 
 
-class Incoming:
+class ListenerSecurity:
     def __init__(
         self,
         protocol: str = PLAINTEXT,
         properties: Properties | None = None,
         read: ReadFile = read_file,
-        sasl: Demands | None = None,
+        sasl: SaslConfig | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
         """`protocol` is the listener's security protocol. `sasl` is for one that wants logins. `now_ms` is for stores
@@ -52,57 +52,57 @@ class Incoming:
         self._sasl = sasl
         self.is_over_tls = protocol in OVER_TLS
         size = (properties or {}).get("sasl.server.max.receive.size", "")
-        self.unproven_bytes_max = int(size) if size.strip().isdecimal() else UNPROVEN_BYTES_MAX
+        self.unauthenticated_bytes_max = int(size) if size.strip().isdecimal() else UNAUTHENTICATED_BYTES_MAX
         self._read = read
         self._now_ms = now_ms
-        self._terms = self.prepared(properties or {})
+        self._tls_state = self.prepared(properties or {})
 
-    def prepared(self, properties: Properties) -> Terms | None:
+    def prepared(self, properties: Properties) -> TlsState | None:
         """Returns what `adopt` takes. This reads files, and may be done on any thread. Raises CredentialsError."""
         if not self.is_over_tls:
             return None
-        from broker.security.terms import terms_of  # an open node does without it
+        from broker.security.tls_state import load_tls_state  # an open node does without it
 
-        return terms_of(properties, self._read, self._now_ms)
+        return load_tls_state(properties, self._read, self._now_ms)
 
     @property
-    def terms(self) -> Terms | None:
+    def tls_state(self) -> TlsState | None:
         """What is in force; None on a listener in plain text."""
-        return self._terms
+        return self._tls_state
 
-    def check(self, terms: Terms | None, *, is_between_brokers: bool) -> None:
+    def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
         """Raises CredentialsError if a listener that is open cannot go on with new terms.
 
         With `is_between_brokers` those with the old terms and those with the new ones must accept each other."""
-        if terms is None or self._terms is None:
+        if tls_state is None or self._tls_state is None:
             return
-        from broker.security.terms import check_among_brokers, check_renewal
+        from broker.security.tls_state import check_inter_broker, check_renewal
 
-        check_renewal(self._terms, terms)
+        check_renewal(self._tls_state, tls_state)
         if is_between_brokers:
-            check_among_brokers(self._terms, terms)
+            check_inter_broker(self._tls_state, tls_state)
 
-    def adopt(self, terms: Terms | None) -> None:
+    def adopt(self, tls_state: TlsState | None) -> None:
         """Takes new terms. Connections that are open keep the old ones."""
-        self._terms = terms
+        self._tls_state = tls_state
 
     def tls(self) -> ssl.SSLContext | None:
         """Returns what new connections speak TLS with; None on a listener in plain text."""
-        return None if self._terms is None else self._terms.context
+        return None if self._tls_state is None else self._tls_state.context
 
     def principal_of_certificate(self, transport: asyncio.BaseTransport) -> str:
         """Returns who a client is by its certificate. Raises MappingError if the rules have no name for it."""
         speaker = transport.get_extra_info("ssl_object")
         certificate = None if speaker is None else speaker.getpeercert(binary_form=True)
-        if certificate is None or self._terms is None:
+        if certificate is None or self._tls_state is None:
             return ANONYMOUS
         from client.credentials.certificates import read_certificate
         from client.credentials.distinguished_name import name_of
 
-        return f"User:{self._terms.mapper.name_of(name_of(read_certificate(certificate).subject))}"
+        return f"User:{self._tls_state.mapper.name_of(name_of(read_certificate(certificate).subject))}"
 
     @property
-    def is_demanding(self) -> bool:
+    def requires_authentication(self) -> bool:
         """Whether a client has something to do before it is served."""
         return self.protocol != PLAINTEXT
 
@@ -118,5 +118,5 @@ class Incoming:
         return None if self._sasl is None else self._sasl.login(before)
 
 
-OPEN: Final = Incoming()
+OPEN: Final = ListenerSecurity()
 """Demands nothing."""

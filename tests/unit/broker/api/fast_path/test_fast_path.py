@@ -16,8 +16,8 @@ from broker.api.dispatch import ServedApi
 from protocol.records.walk import NATIVE
 from tests.support.needs import needs
 from tests.support.wire import frame
-from tests.unit.broker.api.plain.drawn import FETCH_VERSIONS, PRODUCE_VERSIONS, Requests, told
-from tests.unit.broker.api.plain.twins import Time, Twin, twins
+from tests.unit.broker.api.fast_path.random_requests import FETCH_VERSIONS, PRODUCE_VERSIONS, Requests, told
+from tests.unit.broker.api.fast_path.twins import Time, Twin, twins
 
 REQUESTS = 600
 """For each pair of nodes."""
@@ -32,15 +32,15 @@ def count_short(twin: Twin, counts: Counter[str]) -> None:
     """Counts the requests that are answered in the short way."""
 
     def counted(served: ServedApi) -> None:
-        answer = served.answer_plain
+        answer = served.handle_fast_path
         assert answer is not None
 
-        def answer_plain(data: Any, context: Any) -> Any:
+        def handle_fast_path(data: Any, context: Any) -> Any:
             result = answer(data, context)
             counts[served.api.name] += result is not None
             return result
 
-        served.answer_plain = answer_plain
+        served.handle_fast_path = handle_fast_path
 
     for key in (0, 1):
         counted(twin.node.dispatcher.served[key])

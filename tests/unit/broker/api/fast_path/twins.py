@@ -256,7 +256,7 @@ async def twins(
                 served = node.dispatcher.served[key]
                 served.load(node.services.authorizer)
                 if name == "general":
-                    served.answer_plain = None
+                    served.handle_fast_path = None
             nodes.append(node)
         yield Twin(nodes[0]), Twin(nodes[1])
 

@@ -2,7 +2,7 @@
 
 Nearly all are such: of version 7 or later, with acks=1 or all, and with batches that are stored as they are.
 `read_produce` reads them, checks the batches, and writes the answer, in which only the offsets are missing. Nothing is
-refused here: at anything unusual `answer_plain` returns None, having done nothing, and `produce.py` finds out what it
+refused here: at anything unusual `handle_fast_path` returns None, and `produce.py` finds out what it
 is.
 """
 
@@ -39,17 +39,17 @@ TOPIC_ID_VERSION: Final = 13
 ON_LOOP_BYTES_MAX: Final = 2 * 1024 * 1024
 """Larger requests are checked in slices."""
 
-_PLACED: Final = Struct(">qqq")
+_OFFSETS: Final = Struct(">qqq")
 """First offset, time of the append and log start offset, as the answer has them for each partition."""
 _CODE: Final = Struct(">h")
 """The error code, which lies in front of them."""
 
-Answer = Parts | ProduceResponse
+Response = Parts | ProduceResponse
 _Append = tuple[Replica, int, NextBatch]
 """With the place in the answer."""
 
 
-def answer_plain(frame: Frame, context: RequestContext) -> Answer | asyncio.Future[Answer] | None:
+def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asyncio.Future[Response] | None:
     node = context.node
     replicas, clock = node.replicas, node.clock
     if replicas.slow_directories.slow or len(frame) > ON_LOOP_BYTES_MAX:
@@ -57,14 +57,14 @@ def answer_plain(frame: Frame, context: RequestContext) -> Answer | asyncio.Futu
     request = _native.read_produce(frame, crc32c)
     if request is None:
         return None
-    acks, timeout_ms, batches, answer = request
+    acks, timeout_ms, batches, response = request
     now_ms = clock.wall_ms()
-    appends = _checked(frame, context, batches, now_ms) if acks in (ACKS_ALL, 1) else None
+    appends = _validate(frame, context, batches, now_ms) if acks in (ACKS_ALL, 1) else None
     if not appends:
         return None
     has_errors = False
     waiting: list[tuple[int, OffsetQueue, int]] = []
-    for replica, place, batch in appends:
+    for replica, response_position, batch in appends:
         error = None
         try:
             first_offset = replica.append_next(frame, batch)
@@ -72,23 +72,25 @@ def answer_plain(frame: Frame, context: RequestContext) -> Answer | asyncio.Futu
             first_offset, error = -1, raised
         if first_offset < 0:
             start, size, *_ = batch
-            append = _append_generally(replica, memoryview(frame)[start : start + size], acks, now_ms, error)
+            append = _append_on_general_path(replica, memoryview(frame)[start : start + size], acks, now_ms, error)
             one = append.response
             code = one.error_code
-            _PLACED.pack_into(answer, place, one.base_offset, one.log_append_time_ms, one.log_start_offset)
+            _OFFSETS.pack_into(
+                response, response_position, one.base_offset, one.log_append_time_ms, one.log_start_offset
+            )
             if append.wait_queue is not None:
-                waiting.append((place, append.wait_queue, append.wait_offset))
+                waiting.append((response_position, append.wait_queue, append.wait_offset))
         else:
             log, code = replica.log, 0
-            _PLACED.pack_into(answer, place, first_offset, -1, log.log_start_offset)
+            _OFFSETS.pack_into(response, response_position, first_offset, -1, log.log_start_offset)
             if acks == ACKS_ALL:
                 end_offset = first_offset + batch[2]
                 if log.high_watermark < end_offset:
-                    waiting.append((place, replica.high_watermark_waiters, end_offset))
+                    waiting.append((response_position, replica.high_watermark_waiters, end_offset))
                 else:
                     code = replica.state.acknowledgement
         if code:
-            _CODE.pack_into(answer, place - _CODE.size, code)
+            _CODE.pack_into(response, response_position - _CODE.size, code)
             has_errors = True
     begun_s = context.connection.started_s
     if clock.monotonic() - begun_s > SLOW_WRITE_S:
@@ -97,11 +99,11 @@ def answer_plain(frame: Frame, context: RequestContext) -> Answer | asyncio.Futu
             replicas.slow_directories.after_write(log_dir, (begun_s, -1.0))
     context.codes = len(batches)
     if waiting:
-        return _answer_when_reached(waiting, timeout_ms, answer, context, has_errors=has_errors)
-    return _with_leaders(answer, context) if has_errors else [answer]
+        return _respond_when_committed(waiting, timeout_ms, response, context, has_errors=has_errors)
+    return _with_leaders(response, context) if has_errors else [response]
 
 
-def _checked(frame: Frame, context: RequestContext, batches: list[Produced], now_ms: int) -> list[_Append] | None:
+def _validate(frame: Frame, context: RequestContext, batches: list[Produced], now_ms: int) -> list[_Append] | None:
     """Returns what is to be appended; None if anything is unusual about a batch or its partition."""
     replicas = context.node.replicas
     find = replicas.find_by_id if context.api_version >= TOPIC_ID_VERSION else replicas.find
@@ -109,7 +111,7 @@ def _checked(frame: Frame, context: RequestContext, batches: list[Produced], now
     latest_topic = settings = None
     size_max = earliest_min = latest_max = 0
     needs_keys, only_codec = False, None
-    for topic, partition, codec, earliest, lacks_key, place, batch in batches:
+    for topic, partition, codec, earliest, lacks_key, response_position, batch in batches:
         replica = find(topic, partition)  # type: ignore[arg-type]
         if replica is None:
             return None
@@ -132,7 +134,7 @@ def _checked(frame: Frame, context: RequestContext, batches: list[Produced], now
             or (codec and not has_sound_records(frame[start : start + size], settings.rules_on_loop, now_ms))
         ):
             return None
-        found.append((replica, place, batch))
+        found.append((replica, response_position, batch))
     authorizer = context.node.authorizer
     if authorizer is not None:
         topics = [replica.topic_partition.topic for replica, _, _ in found]
@@ -142,7 +144,7 @@ def _checked(frame: Frame, context: RequestContext, batches: list[Produced], now
     return found
 
 
-def _append_generally(
+def _append_on_general_path(
     replica: Replica, records: memoryview, acks: int, now_ms: int, error: Exception | None
 ) -> PartitionAppend:
     """Appends a batch for which the log wants more than `append_next` does, such as a new segment. With an `error`, the
@@ -159,35 +161,35 @@ def _append_generally(
     return append
 
 
-def _answer_when_reached(
+def _respond_when_committed(
     waiting: list[tuple[int, OffsetQueue, int]],
     timeout_ms: int,
-    answer: bytearray,
+    response: bytearray,
     context: RequestContext,
     *,
     has_errors: bool,
-) -> asyncio.Future[Answer]:
+) -> asyncio.Future[Response]:
     """Answers once each offset is reached, or the time is up. Nothing here keeps the frame in memory."""
     failed = [has_errors]
 
-    def set_error(place: int) -> OnOutcome:
-        def told(code: ErrorCode) -> None:
+    def set_error(response_position: int) -> OnOutcome:
+        def on_error(code: ErrorCode) -> None:
             if code:
-                _CODE.pack_into(answer, place - _CODE.size, code)
+                _CODE.pack_into(response, response_position - _CODE.size, code)
                 failed[0] = True
 
-        return told
+        return on_error
 
     delayed = DelayedProduce(asyncio.get_running_loop(), timeout_ms / 1000)
-    for place, queue, offset in waiting:
-        delayed.wait_for(queue, offset, set_error(place))
-    return then(delayed.future, lambda _: _with_leaders(answer, context) if failed[0] else [answer])
+    for response_position, queue, offset in waiting:
+        delayed.wait_for(queue, offset, set_error(response_position))
+    return then(delayed.future, lambda _: _with_leaders(response, context) if failed[0] else [response])
 
 
-def _with_leaders(answer: bytearray, context: RequestContext) -> ProduceResponse:
+def _with_leaders(response: bytearray, context: RequestContext) -> ProduceResponse:
     """Returns an answer that has errors as a message. It names the leaders of partitions that are not led here."""
     version = context.api_version
     header_version = response_header_version(PRODUCE, version)
-    body = bytes(answer[4:])  # behind the size
+    body = bytes(response[4:])  # behind the size
     _, position = decode_prefix(ResponseHeader, header_version, body, 0)
     return name_leaders(decode(ProduceResponse, version, body, position), context)

@@ -30,7 +30,7 @@ REFUSALS: Final = {
 }
 
 
-class Need(NamedTuple):
+class RequiredAcl(NamedTuple):
     operation: Operation
     resource: ResourceType
     field: str = ""
@@ -39,25 +39,25 @@ class Need(NamedTuple):
     """Whoever may do this needs nothing else."""
 
 
-class Needs(NamedTuple):
-    whole: tuple[Need, ...] = ()
-    each: tuple[Need, ...] = ()
+class RequiredAcls(NamedTuple):
+    whole: tuple[RequiredAcl, ...] = ()
+    each: tuple[RequiredAcl, ...] = ()
     is_left_to_controller: bool = False
     """Whether the active controller decides, to which a broker hands the request on with who sent it."""
 
 
-NOTHING: Final = Needs()
+NOTHING: Final = RequiredAcls()
 """Anybody may ask."""
-LEFT_TO_CONTROLLER: Final = Needs(is_left_to_controller=True)
+LEFT_TO_CONTROLLER: Final = RequiredAcls(is_left_to_controller=True)
 
 
-def needs(*whole: Need, each: Iterable[Need] = ()) -> Needs:
-    assert all(need.field or need.resource is ResourceType.CLUSTER for need in whole)
-    return Needs(whole, tuple(each))
+def requires(*whole: RequiredAcl, each: Iterable[RequiredAcl] = ()) -> RequiredAcls:
+    assert all(acl.field or acl.resource is ResourceType.CLUSTER for acl in whole)
+    return RequiredAcls(whole, tuple(each))
 
 
-def of_cluster(operation: Operation, instead: Operation | None = None) -> Need:
-    return Need(operation, ResourceType.CLUSTER, instead=instead)
+def of_cluster(operation: Operation, instead: Operation | None = None) -> RequiredAcl:
+    return RequiredAcl(operation, ResourceType.CLUSTER, instead=instead)
 
 
 def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
@@ -67,11 +67,11 @@ def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
     return (ResourceType.GROUP, name) if config_type == ConfigType.GROUP else (ResourceType.CLUSTER, CLUSTER_NAME)
 
 
-def check(authorizer: Authorizer, origin: Origin, whole: Iterable[Need], request: Any) -> None:
+def check(authorizer: Authorizer, origin: Origin, whole: Iterable[RequiredAcl], request: Any) -> None:
     """Raises ApiError if the sender may not have the request answered."""
-    for need in whole:
-        name = getattr(request, need.field) if need.field else CLUSTER_NAME
-        if need.instead is not None and authorizer.allows(origin, need.instead, need.resource, name, log=False):
+    for acl in whole:
+        name = getattr(request, acl.field) if acl.field else CLUSTER_NAME
+        if acl.instead is not None and authorizer.allows(origin, acl.instead, acl.resource, name, log=False):
             continue
-        if not authorizer.allows(origin, need.operation, need.resource, name):
-            raise ApiError(REFUSALS[need.resource])
+        if not authorizer.allows(origin, acl.operation, acl.resource, name):
+            raise ApiError(REFUSALS[acl.resource])

@@ -30,7 +30,7 @@ ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
 
 
-class FurtherName(NamedTuple):
+class Alias(NamedTuple):
     name: str
     type: str
     of_all_topics: bool = True
@@ -74,27 +74,27 @@ def _bean_of(metric: Metric) -> _Bean | None:
     return None
 
 
-def _usual(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
+def _usual(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.name == IDLE_METER:
         # A meter: by its own name goes what it has counted, nanoseconds. These two are its rate, as the table's is.
-        yield FurtherName(f"{bean.whole_name}_total".lower(), metric.type)
-        yield FurtherName(f"{bean.whole_name}_oneminuterate".lower(), metric.type)
+        yield Alias(f"{bean.whole_name}_total".lower(), metric.type)
+        yield Alias(f"{bean.whole_name}_oneminuterate".lower(), metric.type)
     elif bean.name == "current-state":
-        yield FurtherName(f"{bean.whole_name}_info", metric.type)
+        yield Alias(f"{bean.whole_name}_info", metric.type)
     else:
         name = bean.whole_name.lower()
-        yield FurtherName(name, "untyped" if metric.type == "counter" and not name.endswith("_total") else metric.type)
+        yield Alias(name, "untyped" if metric.type == "counter" and not name.endswith("_total") else metric.type)
 
 
-def _reporter(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
+def _reporter(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     name = bean.whole_name.lower()
     if bean.name.endswith(PER_SECOND):
-        yield FurtherName(f"{name}_total", "counter")
+        yield Alias(f"{name}_total", "counter")
     elif bean.is_sensor and metric.type == "counter":
-        yield FurtherName(name.removesuffix("_total"), "gauge")
+        yield Alias(name.removesuffix("_total"), "gauge")
 
 
-def _bitnami(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
+def _bitnami(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.is_sensor or bean.type in OF_SENSORS or bean.part or "quantile" in metric.labels:
         return
     attribute, kind = ("count", "untyped") if metric.type == "counter" else ("value", metric.type)
@@ -103,48 +103,48 @@ def _bitnami(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
     name = f"{bean.whole_name}_{attribute}".lower()
     if bean.group != "kafka_server":
         if bean.group in ("kafka_controller", "kafka_network") and not metric.labels:
-            yield FurtherName(name, kind)
+            yield Alias(name, kind)
         return
     if metric.all_topics:
-        yield FurtherName(name, kind, of_all_topics=False)
+        yield Alias(name, kind, of_all_topics=False)
     if metric.all_topics or not metric.labels:
         name = name.replace(f"_{bean.type}_".lower(), f"_{bean.type}_total_".lower(), 1)
-        yield FurtherName(name, kind, of_topics=False)
+        yield Alias(name, kind, of_topics=False)
 
 
-def _oldest(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
+def _oldest(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.type == "Log":
-        yield FurtherName(f"{bean.group}_{bean.name}".lower(), metric.type)
+        yield Alias(f"{bean.group}_{bean.name}".lower(), metric.type)
 
 
-def _cased(metric: Metric, bean: _Bean) -> Iterator[FurtherName]:
+def _cased(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.is_sensor:
         return
     name = bean.whole_name
     if bean.name == IDLE_METER:
-        yield FurtherName(f"{name.removesuffix(PERCENT)}_percent", metric.type)
+        yield Alias(f"{name.removesuffix(PERCENT)}_percent", metric.type)
     elif bean.name.endswith(PER_SECOND):
-        yield FurtherName(f"{name.removesuffix(PER_SECOND)}_total", "counter")
-        yield FurtherName(name, "untyped")
+        yield Alias(f"{name.removesuffix(PER_SECOND)}_total", "counter")
+        yield Alias(name, "untyped")
     else:
         if bean.name.endswith(PERCENT):
-            yield FurtherName(f"{name.removesuffix(PERCENT)}_percent", metric.type)
-        yield FurtherName(name, metric.type)
+            yield Alias(f"{name.removesuffix(PERCENT)}_percent", metric.type)
+        yield Alias(name, metric.type)
 
 
-_Rules = Callable[[Metric, _Bean], Iterator[FurtherName]]
+_Rules = Callable[[Metric, _Bean], Iterator[Alias]]
 _RULES: Final[Mapping[str, Sequence[_Rules]]] = {
     USUAL: (_usual,),
     ALL: (_usual, _reporter, _bitnami, _oldest, _cased),
 }
 
 
-def further_names(which: str) -> dict[str, list[FurtherName]]:
+def metric_aliases(which: str) -> dict[str, list[Alias]]:
     """Returns the further names of each metric, by its name in the table.
 
     `which` is a value of metrics.names."""
     taken = set(METRICS)
-    found: dict[str, list[FurtherName]] = {}
+    found: dict[str, list[Alias]] = {}
     beans = [(metric, bean) for metric in METRICS.values() if (bean := _bean_of(metric)) is not None]
     for rules in _RULES[which]:
         for metric, bean in beans:

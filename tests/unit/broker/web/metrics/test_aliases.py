@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.web.metrics.further_names import ALL, USUAL, further_names
+from broker.web.metrics.aliases import ALL, USUAL, metric_aliases
 from broker.web.metrics.table import METRICS
 
 ASKED_FOR = Path(__file__).with_name("asked_for.tsv")
@@ -15,7 +15,7 @@ ASKED_FOR = Path(__file__).with_name("asked_for.tsv")
 
 def served(which: str) -> set[str]:
     histograms = [metric.name for metric in METRICS.values() if metric.type == "histogram"]
-    further = [each.name for names in further_names(which).values() for each in names]
+    further = [each.name for names in metric_aliases(which).values() for each in names]
     return {*METRICS, *further, *(name + part for name in histograms for part in ("_bucket", "_count", "_sum"))}
 
 
@@ -37,16 +37,16 @@ def test_most_of_what_public_dashboards_ask_brokers_for_is_served(which: str, sh
 
 
 def test_no_name_is_there_twice() -> None:
-    further = [each.name for names in further_names(ALL).values() for each in names]
+    further = [each.name for names in metric_aliases(ALL).values() for each in names]
     assert len(further) == len(set(further))
     assert not set(further) & set(METRICS)
     assert all(re.fullmatch(r"kafka_[a-zA-Z0-9_]+", name) for name in further)
-    usual = [each for names in further_names(USUAL).values() for each in names]
-    assert set(usual) < {each for names in further_names(ALL).values() for each in names}
+    usual = [each for names in metric_aliases(USUAL).values() for each in names]
+    assert set(usual) < {each for names in metric_aliases(ALL).values() for each in names}
 
 
 def test_rules_name_the_same_bean_in_their_ways() -> None:
-    names = {each.name: each for each in further_names(ALL)["kafka_server_brokertopicmetrics_bytesin_total"]}
+    names = {each.name: each for each in metric_aliases(ALL)["kafka_server_brokertopicmetrics_bytesin_total"]}
     assert set(names) == {
         "kafka_server_brokertopicmetrics_bytesinpersec",
         "kafka_server_brokertopicmetrics_bytesinpersec_total",

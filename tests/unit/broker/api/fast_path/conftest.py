@@ -3,7 +3,7 @@ from typing import Any
 
 import pytest
 
-pytest.register_assert_rewrite("tests.unit.broker.api.plain.twins")
+pytest.register_assert_rewrite("tests.unit.broker.api.fast_path.twins")
 
 USUAL_ROUNDS = 2
 

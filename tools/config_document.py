@@ -1,6 +1,6 @@
 """What is generated from the table of keys: docs/configuration.md for readers, attributes.py for the type checker.
 
-`python -m config.document` (`make docs`) writes both; a test says when they are stale.
+`python -m tools.config_document` (`make docs`) writes both; a test says when they are stale.
 """
 
 from __future__ import annotations
