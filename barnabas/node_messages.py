@@ -1,6 +1,6 @@
 """The messages between tests and the node that serves them: MessagePack behind its length, over pairs of sockets.
 
-The node answers each request with `Answer` or `Failure`. Both ends are of one installation, so there are no versions.
+The node answers each request with `Response` or `Failure`. Both ends are of one installation, so there are no versions.
 """
 
 from __future__ import annotations
@@ -185,7 +185,7 @@ Request = (
 )
 
 
-class Answer(msgspec.Struct, tag=True):
+class Response(msgspec.Struct, tag=True):
     result: msgspec.Raw
 
 

@@ -91,10 +91,10 @@ class _Failures:
         if report.failed and report.when != "teardown":
             for watched, name, broker, sizes in self._watched:
                 if watched is item:
-                    report.sections.append((name, _described(broker, sizes)))
+                    report.sections.append((name, _describe_broker(broker, sizes)))
 
 
-def _described(broker: Broker | Cluster, log_sizes: Mapping[int, int]) -> str:
+def _describe_broker(broker: Broker | Cluster, log_sizes: Mapping[int, int]) -> str:
     try:
         text = broker.summary() or "no topics, no groups"
     except Exception as error:  # A test has failed, and this is not to hide why.

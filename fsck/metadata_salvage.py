@@ -13,7 +13,7 @@ from typing import Final
 
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
-from fsck.checking.chain import BatchChain, Break
+from fsck.checks.chain import BatchChain, DamagedRange
 from protocol.errors import DecodeError
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.control_records import LeaderChangeMessage, SnapshotFooterRecord
@@ -118,9 +118,9 @@ class SalvagedMetadata:
     def _read_segment(self, base_offset: int, following: int | None, start: int) -> None:
         path = f"{self._directory}/{segment_file_name(base_offset, LOG)}"
         chain = BatchChain(self._files.open(path), self._files.file_size(path), base_offset, following)
-        broken: Break | None = None
+        broken: DamagedRange | None = None
         for found in chain:
-            if isinstance(found, Break):
+            if isinstance(found, DamagedRange):
                 broken = broken or found
                 continue
             if broken is not None:

@@ -15,14 +15,14 @@ from typing import Final
 
 import msgspec
 
-from barnabas.node_messages import LENGTH_BYTES, TOKEN, Answer, Failure, Request, framed
+from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, framed
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
 
-_ANSWERS: Final = msgspec.msgpack.Decoder(Answer | Failure)
+_ANSWERS: Final = msgspec.msgpack.Decoder(Response | Failure)
 
 
-def ask(request: Request, channel: socket.socket, deadline_s: float) -> Answer | Failure:
+def ask(request: Request, channel: socket.socket, deadline_s: float) -> Response | Failure:
     """Raises TimeoutError, or another OSError if the node is gone."""
     message = framed(request)
     ours, theirs = socket.socketpair()
@@ -37,7 +37,7 @@ def ask(request: Request, channel: socket.socket, deadline_s: float) -> Answer |
         return receive(ours, deadline_s)
 
 
-def receive(connection: socket.socket, deadline_s: float) -> Answer | Failure:
+def receive(connection: socket.socket, deadline_s: float) -> Response | Failure:
     """Raises TimeoutError, or another OSError if the node is gone."""
     length = int.from_bytes(_read(connection, LENGTH_BYTES, deadline_s), "big")
     return _ANSWERS.decode(_read(connection, length, deadline_s))

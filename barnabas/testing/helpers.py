@@ -138,7 +138,7 @@ class Helpers(ABC):
             offset: int | None = leader.process.ask(request, int | None)
             return offset
 
-        offset = _retried(write, f"the leader of {topic}-{partition} keeps changing")
+        offset = _retry(write, f"the leader of {topic}-{partition} keeps changing")
         return Record(topic, partition, offset, at_ms, *content)
 
     @checked
@@ -175,7 +175,7 @@ class Helpers(ABC):
         next. Those of a share group are the first that are neither accepted nor set aside."""
         if shares := self._shares(group):
             return {partition: share.start_offset for partition, share in shares.items()}
-        return _retried(lambda: self._committed(group), f"no node coordinates group {group}")
+        return _retry(lambda: self._committed(group), f"no node coordinates group {group}")
 
     @checked
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
@@ -284,7 +284,7 @@ class Helpers(ABC):
                 return None
             return {partition: by_id[leader] for partition, (_, leader) in sorted(newest.items())}
 
-        return _retried(find, f"topic {topic} has partitions without a leader")
+        return _retry(find, f"topic {topic} has partitions without a leader")
 
     def _records(
         self, topic: str, offsets: Mapping[int, int] | None = None, *, uncommitted: bool = False
@@ -305,7 +305,7 @@ class Helpers(ABC):
                 records += found
             return sorted(records, key=lambda record: (record.partition, record.offset))
 
-        return _retried(read, f"the leaders of topic {topic} keep changing")
+        return _retry(read, f"the leaders of topic {topic} keep changing")
 
     def _shares(self, group: str) -> dict[tuple[str, int], Share]:
         found = (share for member in self._members for share in member.process.ask(Shares(group), list[Share]))
@@ -340,7 +340,7 @@ class Helpers(ABC):
             yield
 
 
-def _retried(attempt: Callable[[], T | None], problem: str) -> T:
+def _retry(attempt: Callable[[], T | None], problem: str) -> T:
     """Returns what the attempt finds. None has it tried again: a leader was just elected, or has died."""
     deadline_s = time.monotonic() + LEADER_TIMEOUT_S
     while (found := attempt()) is None:

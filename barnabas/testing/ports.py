@@ -15,7 +15,7 @@ import sys
 from typing import Final
 
 HOST: Final = "127.0.0.1"
-NEVER_DRAWN: Final = range(16384, 32768)
+NON_EPHEMERAL_PORTS: Final = range(16384, 32768)
 """Linux draws ports from 32768 on, macOS from 49152 on."""
 TRIES_MAX: Final = 1000
 
@@ -41,7 +41,7 @@ def _bound_and_silent() -> socket.socket:
 
 def _bound_beside() -> socket.socket:
     for _ in range(TRIES_MAX):
-        address = (HOST, random.SystemRandom().choice(NEVER_DRAWN))  # `random` itself is seeded by tests.
+        address = (HOST, random.SystemRandom().choice(NON_EPHEMERAL_PORTS))  # `random` itself is seeded by tests.
         beside = socket.socket(type=socket.SOCK_DGRAM)
         try:
             beside.bind(address)

@@ -30,7 +30,7 @@ from typing import Any, Final
 import msgspec
 
 import barnabas
-from barnabas.node_messages import Answer, Failure, Request, Start, Stop, framed
+from barnabas.node_messages import Failure, Request, Response, Start, Stop, framed
 from barnabas.testing import channel
 from barnabas.testing.errors import BrokerError
 
@@ -112,7 +112,7 @@ class NodeProcess:
 
     def _outcome(
         self,
-        exchange: Callable[[socket.socket, float], Answer | Failure],
+        exchange: Callable[[socket.socket, float], Response | Failure],
         expected: Any,
         timeout_s: float,
         what: str,

@@ -21,7 +21,7 @@ from typing import Any, Final, NoReturn
 
 import msgspec
 
-from barnabas.node_messages import LENGTH_BYTES, TOKEN, Answer, Failure, Request, Start, Stop, framed
+from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, Start, Stop, framed
 from broker.environment.errors import StartupError
 from broker.testing.errors import ConversionError, UnknownNameError
 from broker.testing.links import LinkLoop
@@ -34,7 +34,7 @@ PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
 """How often the files are removed anew, while threads of the node go on writing some."""
 _REQUESTS: Final = msgspec.msgpack.Decoder(Request)
-_STOPPED: Final = Answer(msgspec.Raw(msgspec.msgpack.encode(None)))
+_STOPPED: Final = Response(msgspec.Raw(msgspec.msgpack.encode(None)))
 
 logger = logging.getLogger(__name__)
 
@@ -79,11 +79,11 @@ class _Process:
         loop.add_reader(self._channel, self._take_connection)
         try:
             self._tested = TestedNode(self._start, loop)
-            result: Answer | Failure = _encode_response(await self._tested.start())
+            result: Response | Failure = _encode_response(await self._tested.start())
         except (ConfigError, StartupError, StorageError, OSError) as error:
             result = Failure(f"the broker cannot start: {error}")
         self._channel.sendall(framed(result))
-        if isinstance(result, Answer):
+        if isinstance(result, Response):
             await self._tested.node.failed.wait()
             if not self._is_stopping:
                 os._exit(1)  # The node has said why.
@@ -115,7 +115,7 @@ class _Process:
         if outcome is _STOPPED:
             os._exit(0)
 
-    async def _outcome(self, data: bytes) -> Answer | Failure:
+    async def _outcome(self, data: bytes) -> Response | Failure:
         """Returns the answer to a request, whatever is wrong with it: the node has to serve other tests."""
         try:
             request = _REQUESTS.decode(data)
@@ -139,8 +139,8 @@ class _Process:
         asyncio.get_running_loop().call_later(PARENT_CHECK_INTERVAL_S, self._check_parent)
 
 
-def _encode_response(result: Any) -> Answer:
-    return Answer(msgspec.Raw(msgspec.msgpack.encode(result)))
+def _encode_response(result: Any) -> Response:
+    return Response(msgspec.Raw(msgspec.msgpack.encode(result)))
 
 
 def _leave(directory: str) -> NoReturn:

@@ -15,7 +15,7 @@ from client.client import Client
 from client.errors import ClientError
 from client.escaping import escape
 from client.exits import OK
-from commands.clusters.arguments import add_action, add_actions, client_of, misused, shape_for
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show
@@ -47,7 +47,7 @@ def _run_create(options: argparse.Namespace) -> int:
     try:
         wanted = entries(parse(options.words), Permission[options.permission.upper()], options.host)
     except AclSyntaxError as error:
-        misused(options, str(error))
+        usage_error(options, str(error))
     attempts = Attempts()
     created = {}
     with client_of(options) as client:
@@ -56,7 +56,7 @@ def _run_create(options: argparse.Namespace) -> int:
             with attempts.attempt(pattern.name or ""):
                 create_acls(client, pattern, each)
                 created[pattern] = each
-    show(_rows(created), _COLUMNS, shape_for(options))
+    show(_rows(created), _COLUMNS, output_format(options))
     return attempts.code
 
 
@@ -65,7 +65,7 @@ def _run_list(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         found = _find_acls(client, wanted, with_wider=True)
         idle = find_ineffective_acls(client, found)
-    show(_rows(found), _COLUMNS, shape_for(options))
+    show(_rows(found), _COLUMNS, output_format(options))
     sys.stdout.flush()
     for problem in idle:
         print(f"WARN Some of them have no effect: {escape(problem)}", file=sys.stderr)
@@ -76,7 +76,7 @@ def _parse_spec(options: argparse.Namespace) -> AclSpec:
     try:
         return parse(options.words)
     except AclSyntaxError as error:
-        misused(options, str(error))
+        usage_error(options, str(error))
 
 
 def _find_acls(client: Client, wanted: AclSpec, *, with_wider: bool) -> dict[Pattern, list[Entry]]:
@@ -94,7 +94,7 @@ def _run_remove(options: argparse.Namespace) -> int:
         found = _find_acls(client, wanted, with_wider=False)
         if not found:
             raise ClientError(f"There is no such ACL. `{command('acl', 'list')}` lists the ACLs.")
-        show(_rows(found), _COLUMNS, shape_for(options))
+        show(_rows(found), _COLUMNS, output_format(options))
         sys.stdout.flush()
         count = sum(map(len, found.values()))
         confirm("Remove this ACL?" if count == 1 else f"Remove these {count} ACLs?", options.yes)

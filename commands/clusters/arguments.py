@@ -9,8 +9,8 @@ from typing import Final, NoReturn, TypeAlias
 
 from client.client import Client
 from client.settings import Settings
-from commands.kafka.connecting import node_file, open_client, read_properties
-from commands.terminal.rows import Form, Shape, Template, shape_of
+from commands.kafka.connection import node_file, open_client, read_properties
+from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
@@ -42,7 +42,7 @@ def add_action(
 
     `run` does it, or is the name of a module with such a function, which is imported then. `text` is the help, and
     `asks` says that it asks before it does something. What is wrong between its options it tells by
-    `misused`."""
+    `usage_error`."""
     parser = actions.add_parser(name, help=text, aliases=aliases, description=f"{text[0].upper()}{text[1:]}.")
     add_common(parser, is_again=True)
     if has_rows:
@@ -53,7 +53,7 @@ def add_action(
     return parser
 
 
-def misused(options: argparse.Namespace, problem: str) -> NoReturn:
+def usage_error(options: argparse.Namespace, problem: str) -> NoReturn:
     """Ends the process as argparse does where a command line makes no sense."""
     parser: argparse.ArgumentParser = options.parser
     parser.error(problem)
@@ -89,7 +89,7 @@ def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> No
     `is_again` says that the parser above has it, too: then it may stand before the action or behind it."""
     add_cluster(parser, is_again=is_again)
     shape = parser.add_mutually_exclusive_group()
-    for each, text in ((Shape.JSON, "print an object a line, as in a pipe"), (Shape.TABLE, "print a table")):
+    for each, text in ((OutputMode.JSON, "print an object a line, as in a pipe"), (OutputMode.TABLE, "print a table")):
         shape.add_argument(
             f"--{each.value}",
             dest="shape",
@@ -157,6 +157,6 @@ def client_of(
     return open_client(bootstrap_of(options), options.command_config, settings, pairs=pairs)
 
 
-def shape_for(options: argparse.Namespace) -> Form:
+def output_format(options: argparse.Namespace) -> OutputFormat:
     template = getattr(options, "template", None)
-    return shape_of(options.shape) if template is None else Template(template)
+    return output_mode(options.shape) if template is None else Template(template)

@@ -11,7 +11,7 @@ from admin.settings import config_error_hints, known_keys
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.exits import OK
-from commands.clusters.arguments import add_action, add_actions, add_names, client_of, shape_for
+from commands.clusters.arguments import add_action, add_actions, add_names, client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.names import names_in
 from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
@@ -55,7 +55,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 def _run_get(options: argparse.Namespace) -> int:
     columns = ENTRY_COLUMNS if options.kind == "cluster" else (Column("name", options.kind), *ENTRY_COLUMNS)
     with client_of(options) as client:
-        show(_rows(client, options), columns, shape_for(options))
+        show(_rows(client, options), columns, output_format(options))
     return OK
 
 
@@ -98,7 +98,7 @@ def _run_change(options: argparse.Namespace) -> int:
                 result = "set" if settings else "unset"
                 rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
     named = () if options.kind == "cluster" else (Column("name", options.kind),)
-    show(rows, (*named, Column("key", "setting"), Column("result")), shape_for(options))
+    show(rows, (*named, Column("key", "setting"), Column("result")), output_format(options))
     return attempts.code
 
 

@@ -13,12 +13,12 @@ from client.errors import ClientError, check
 from client.exits import OK
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, delete_offsets, list_all_groups
 from client.offsets import Offsets, within_log
-from commands.clusters.arguments import add_action, add_actions, client_of, shape_for
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, Row, Shape, show, show_things
+from commands.terminal.rows import Column, OutputMode, Row, show, show_details
 from protocol.ids import TopicPartition
 
 _NAMES = "a name, or a pattern such as 'order*'"
@@ -96,7 +96,7 @@ def _run_list(options: argparse.Namespace) -> int:
         for name, group in groups.items()
         if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
     )
-    show(rows, (Column("group"), Column("state"), Column("type")), shape_for(options))
+    show(rows, (Column("group"), Column("state"), Column("type")), output_format(options))
     return OK
 
 
@@ -132,14 +132,14 @@ _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Colu
 
 
 def _run_describe(options: argparse.Namespace) -> int:
-    form = shape_for(options)
+    form = output_format(options)
     with client_of(options) as client:
         for index, name in enumerate(_find_groups(client, options.names)):
             row = _group_row(client, name)
             facts, members, partitions = _TABLES[row.get("type")]
-            if index and form is Shape.TABLE:
+            if index and form is OutputMode.TABLE:
                 print()
-            show_things([row], facts, {"members": members, "partitions": partitions}, form)
+            show_details([row], facts, {"members": members, "partitions": partitions}, form)
     return OK
 
 
@@ -230,7 +230,7 @@ def _run_delete(options: argparse.Namespace) -> int:
             with attempts.attempt(name):
                 delete_group(client, name)
                 rows.append({"group": name, "result": "deleted"})
-    show(rows, (Column("group"), Column("result")), shape_for(options))
+    show(rows, (Column("group"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -261,7 +261,7 @@ def _run_delete_offsets(options: argparse.Namespace) -> int:
             with attempts.attempt(str(partition)):
                 check(code, operation="read", topic=partition.topic)
                 rows.append({**partition._asdict(), "offset": positions[partition].offset, "result": "deleted"})
-    show(rows, _DELETED_COLUMNS, shape_for(options))
+    show(rows, _DELETED_COLUMNS, output_format(options))
     return attempts.code
 
 
@@ -287,7 +287,7 @@ def _run_export(options: argparse.Namespace) -> int:
             for name, group in _find_groups(client, options.names).items()
             for partition, position in sorted(positions_of(client, name, group.type).items())
         )
-        show(rows, _EXPORT_COLUMNS, shape_for(options))
+        show(rows, _EXPORT_COLUMNS, output_format(options))
     return OK
 
 
@@ -335,7 +335,7 @@ def _change_offsets(
     show(
         (row for group in types for row in _change_rows(group, now[group], plans[group])),
         _CHANGE_COLUMNS,
-        shape_for(options),
+        output_format(options),
     )
     if not any(plans.values()):
         raise ClientError("There are no offsets to set")

@@ -13,9 +13,9 @@ from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
 from commands.clusters.arguments import bootstrap_of
-from commands.kafka.connecting import client_properties
+from commands.kafka.connection import client_properties
 
-_PATIENCE_S: Final = 1.0
+_TIMEOUT_S: Final = 1.0
 """Who presses a key does not wait longer for a cluster."""
 
 
@@ -28,17 +28,17 @@ def names_of(kind: str, options: argparse.Namespace) -> list[str]:
 
     def ask() -> None:
         with suppress(Exception):
-            found.extend(sorted(_asked(kind, options)))
+            found.extend(sorted(_fetch_names(kind, options)))
 
     asking = Thread(target=ask, daemon=True)
     asking.start()
-    asking.join(_PATIENCE_S)
+    asking.join(_TIMEOUT_S)
     return found
 
 
-def _asked(kind: str, options: argparse.Namespace) -> Collection[str]:
+def _fetch_names(kind: str, options: argparse.Namespace) -> Collection[str]:
     if kind == "subject":
-        from commands.schemas.finding import registry_of
+        from commands.schemas.locator import registry_of
 
         return registry_of(options).subjects()
     with _client(options) as client:

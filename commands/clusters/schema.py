@@ -16,14 +16,14 @@ from client.escaping import escape, escape_lines
 from client.exits import FAILED, OK
 from client.schemas.errors import RegistryRefusedError, UnusableSchemaError
 from client.schemas.registry import LATEST, PROTOBUF, Definition, Reference, Registry
-from commands.clusters.arguments import Actions, Run, add_action, add_actions, add_names, misused, shape_for
+from commands.clusters.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.schemas.files import read_schema
-from commands.schemas.finding import add_registry, asking
+from commands.schemas.locator import add_registry, open_registry
 from commands.schemas.options import add_type, number
-from commands.schemas.subjects import check, live_versions, naming, reasons_of, register, version_of
+from commands.schemas.subjects import check, live_versions, prefix_errors, reasons_of, register, version_of
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, Row, Shape, show, show_things
+from commands.terminal.rows import Column, OutputMode, Row, show, show_details
 
 LEVELS: Final = (
     *("BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE"),
@@ -99,10 +99,10 @@ _COLUMNS = (Column("subject"), Column("version", is_number=True), Column("id", i
 
 
 def _run_list(options: argparse.Namespace) -> int:
-    with asking(options) as registry:
+    with open_registry(options) as registry:
         subjects = match_names(options.names, set(registry.subjects(deleted=options.deleted)), "subject")
         rows = (row for subject in subjects for row in _version_rows(registry, subject, options))
-        show(rows, (*_COLUMNS, Column("deleted")) if options.deleted else _COLUMNS, shape_for(options))
+        show(rows, (*_COLUMNS, Column("deleted")) if options.deleted else _COLUMNS, output_format(options))
     return OK
 
 
@@ -124,8 +124,8 @@ _REFERENCES = (Column("name", "reference"), Column("subject"), Column("version",
 
 def _run_show(options: argparse.Namespace) -> int:
     if (options.subject is None) == (options.id is None) or (options.id and options.version):
-        misused(options, "name either a SUBJECT, with or without --version, or an --id")
-    with asking(options) as registry:
+        usage_error(options, "name either a SUBJECT, with or without --version, or an --id")
+    with open_registry(options) as registry:
         facts: dict[str, object]
         if options.id is None:
             version = version_of(registry, options.subject, options.version or LATEST, deleted=bool(options.version))
@@ -135,7 +135,7 @@ def _run_show(options: argparse.Namespace) -> int:
             found = registry.definition(options.id)
             places = [f"{subject}:{version}" for subject, version in registry.places(options.id)]
             facts = {"id": options.id, "versions": places}
-    form = shape_for(options)
+    form = output_format(options)
     if not options.text:
         # These are the registry's own names, so `register` reads the object back.
         thing = {
@@ -144,8 +144,8 @@ def _run_show(options: argparse.Namespace) -> int:
             "references": list(msgspec.to_builtins(found.references or ())),
         }
         columns = [*map(Column, facts), Column("schemaType", "type")]
-        show_things([{**thing, "schema": found.schema}], columns, {"references": _REFERENCES}, form)
-    if options.text or form is Shape.TABLE:
+        show_details([{**thing, "schema": found.schema}], columns, {"references": _REFERENCES}, form)
+    if options.text or form is OutputMode.TABLE:
         text = _format_schema(found)
         print(("" if options.text else "\n") + (escape_lines(text.expandtabs()) if sys.stdout.isatty() else text))
     return OK
@@ -162,7 +162,7 @@ def _format_schema(definition: Definition) -> str:
 
 def _run_register(options: argparse.Namespace) -> int:
     subject = options.subject
-    with asking(options) as registry:
+    with open_registry(options) as registry:
         definition = _read_definition(registry, options)
         before = live_versions(registry, subject)
         schema_id = register(registry, subject, definition, options.file, normalize=options.normalize)
@@ -170,7 +170,7 @@ def _run_register(options: argparse.Namespace) -> int:
     version = None if found is None else found.version
     row = {"subject": subject, "version": version, "id": schema_id, "type": definition.schema_type}
     result = "unchanged" if version in before else "registered"
-    show([{**row, "result": result}], (*_COLUMNS, Column("result")), shape_for(options))
+    show([{**row, "result": result}], (*_COLUMNS, Column("result")), output_format(options))
     return OK
 
 
@@ -185,14 +185,14 @@ def _read_definition(registry: Registry, options: argparse.Namespace) -> Definit
 
 def _run_check(options: argparse.Namespace) -> int:
     """Exits with 1 if the schema is not compatible."""
-    subject, form = options.subject, shape_for(options)
-    with asking(options) as registry:
+    subject, form = options.subject, output_format(options)
+    with open_registry(options) as registry:
         if options.version is not None:
             version_of(registry, subject, options.version)
         is_new = not live_versions(registry, subject)
-        hint = did_you_mean(subject, registry.subjects()) if is_new and form is Shape.TABLE else ""
+        hint = did_you_mean(subject, registry.subjects()) if is_new and form is OutputMode.TABLE else ""
         is_compatible, reasons = _check_compatibility(registry, options, is_new=is_new)
-    if form is Shape.TABLE:
+    if form is OutputMode.TABLE:
         verdict = "compatible with" if is_compatible else "not compatible with"
         text = f"is valid, and {subject} has no version yet{hint}" if is_new else f"is {verdict} {subject}"
         print(escape(f"{options.file} {text}"), *(f"  {escape(each)}" for each in reasons), sep="\n")
@@ -204,7 +204,7 @@ def _run_check(options: argparse.Namespace) -> int:
 def _check_compatibility(registry: Registry, options: argparse.Namespace, *, is_new: bool) -> tuple[bool, list[str]]:
     definition = _read_definition(registry, options)
     if not is_new:
-        with naming(options.file):
+        with prefix_errors(options.file):
             verdict = check(registry, options.subject, definition, options.version)
         return verdict.is_compatible, [] if verdict.is_compatible else reasons_of(verdict)
     try:
@@ -218,7 +218,7 @@ def _run_delete(options: argparse.Namespace) -> int:
     attempts = Attempts()
     rows: list[Row] = []
     result = "deleted permanently" if options.permanent else "deleted"
-    with asking(options) as registry:
+    with open_registry(options) as registry:
         names = match_names(options.names, set(registry.subjects(deleted=options.permanent)), "subject")
         for name in names if options.version else ():
             version_of(registry, name, options.version, deleted=options.permanent)
@@ -230,7 +230,7 @@ def _run_delete(options: argparse.Namespace) -> int:
                 rows.append({"subject": name, "versions": _delete(registry, name, options), "result": result})
             except RegistryRefusedError as error:
                 attempts.fail(name, error)
-    show(rows, (Column("subject"), Column("versions"), Column("result")), shape_for(options))
+    show(rows, (Column("subject"), Column("versions"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -248,7 +248,7 @@ def _delete(registry: Registry, name: str, options: argparse.Namespace) -> list[
 
 
 def _run_level(options: argparse.Namespace) -> int:
-    with asking(options) as registry:
+    with open_registry(options) as registry:
         names: list[str | None] = [*_match_subjects(registry, options.names)] or [None]
         for name in names:
             if options.set:
@@ -257,7 +257,7 @@ def _run_level(options: argparse.Namespace) -> int:
                 registry.unset_level(name)
         default = registry.level()
         rows = [_level_row(name, name and registry.level(name), default) for name in names]
-    show(rows, (Column("subject"), Column("level"), Column("source")), shape_for(options))
+    show(rows, (Column("subject"), Column("level"), Column("source")), output_format(options))
     return OK
 
 

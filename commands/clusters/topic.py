@@ -24,11 +24,11 @@ from client.topics import (
     describe_topics,
     topic_names,
 )
-from commands.clusters.arguments import add_action, add_actions, add_names, client_of, misused, shape_for
+from commands.clusters.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.clusters.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, Row, show, show_things
+from commands.terminal.rows import Column, Row, show, show_details
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
 
@@ -104,7 +104,7 @@ def _run_list(options: argparse.Namespace) -> int:
         }
         for name in names
     )
-    show(rows, _LIST_COLUMNS, shape_for(options))
+    show(rows, _LIST_COLUMNS, output_format(options))
     return OK
 
 
@@ -128,11 +128,11 @@ _PARTITIONS = (
 def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         topics = describe_topics(client, _find_topics(client, options.names))
-        show_things(
+        show_details(
             _topic_rows(client, topics),
             _FACTS,
             {"settings": ENTRY_COLUMNS, "partitions": _PARTITIONS},
-            shape_for(options),
+            output_format(options),
         )
     return OK
 
@@ -180,7 +180,7 @@ def _run_create(options: argparse.Namespace) -> int:
     replicas = CLUSTER_DEFAULT if options.replicas is None else options.replicas
     for name, count in (("--partitions", options.partitions), ("--replicas", options.replicas)):
         if count is not None and count < 1:
-            misused(options, f"{name} {count}: it must be at least 1")
+            usage_error(options, f"{name} {count}: it must be at least 1")
     settings = dict(options.settings)
     attempts = Attempts()
     rows: list[Row] = []
@@ -196,7 +196,7 @@ def _run_create(options: argparse.Namespace) -> int:
                         raise
                     is_new = False
                 rows.append({"topic": name, "result": "created" if is_new else "exists already"})
-    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -205,7 +205,7 @@ def _run_alter(options: argparse.Namespace) -> int:
 
     settings = dict(options.settings)
     if not (settings or options.unset or options.partitions is not None):
-        misused(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
+        usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
     attempts = Attempts()
     rows: list[Row] = []
     with client_of(options) as client:
@@ -217,7 +217,7 @@ def _run_alter(options: argparse.Namespace) -> int:
                 if options.partitions is not None:
                     add_partitions(client, {name: options.partitions})
                 rows.append({"topic": name, "result": "changed"})
-    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -234,7 +234,7 @@ def _run_delete(options: argparse.Namespace) -> int:
             with attempts.attempt(name):
                 delete_topics(client, [name])
                 rows.append({"topic": name, "result": "deleted"})
-    show(rows, (Column("topic"), Column("result")), shape_for(options))
+    show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -296,7 +296,7 @@ def _run_trim(options: argparse.Namespace) -> int:
         for each in partitions
         if each not in refused
     ]
-    show(rows, _TRIM_COLUMNS, shape_for(options))
+    show(rows, _TRIM_COLUMNS, output_format(options))
     return attempts.code
 
 
@@ -314,7 +314,7 @@ def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
     try:
         return _Timestamp(parse_timestamp(text))
     except argparse.ArgumentTypeError as error:
-        misused(options, f"--before: {error}; or as an offset, or '{END}'")
+        usage_error(options, f"--before: {error}; or as an offset, or '{END}'")
 
 
 def _partitions_to_trim(

@@ -23,10 +23,10 @@ from client.transactions import (
     find_hanging,
     list_transactions,
 )
-from commands.clusters.arguments import add_action, add_actions, client_of, shape_for
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format
 from commands.clusters.partitions import partitions_in
 from commands.terminal.questions import confirm
-from commands.terminal.rows import Column, Row, show, show_things
+from commands.terminal.rows import Column, Row, show, show_details
 
 IDLE: Final = "20m"
 """Brokers let no transaction last longer than 15 minutes, unless they are told to."""
@@ -81,7 +81,7 @@ def _run_list(options: argparse.Namespace) -> int:
     wanted = {state.lower() for state in options.state}
     with client_of(options) as client:
         rows = [each._asdict() for each in list_transactions(client) if not wanted or each.state.lower() in wanted]
-    show(rows, _LIST_COLUMNS, shape_for(options))
+    show(rows, _LIST_COLUMNS, output_format(options))
     return OK
 
 
@@ -97,7 +97,7 @@ def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         names = match_names(options.names, [each.id for each in list_transactions(client)], "transactional id")
         rows = (_transaction_row(describe_transaction(client, name)) for name in names)
-        show_things(rows, _FACTS, {"partitions": _PARTITIONS}, shape_for(options))
+        show_details(rows, _FACTS, {"partitions": _PARTITIONS}, output_format(options))
     return OK
 
 
@@ -126,7 +126,7 @@ def _run_find_hanging(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         topics = match_names(options.names, topic_names(client), "topic")
         found = find_hanging(client, topics, round((time.time() - options.idle) * 1000))
-    show(map(_hanging_row, found), _HANGING_COLUMNS, shape_for(options))
+    show(map(_hanging_row, found), _HANGING_COLUMNS, output_format(options))
     return OK
 
 
@@ -152,7 +152,7 @@ def _run_abort(options: argparse.Namespace) -> int:
         where = ", ".join(map(str, found.partitions)) or "no partition yet"
         confirm(f"Abort the transaction of {name}, which has written to {where}, and stop its producer?", options.yes)
         abort_transaction(client, name)
-    show([{"id": name, "result": "aborted"}], (Column("id"), Column("result")), shape_for(options))
+    show([{"id": name, "result": "aborted"}], (Column("id"), Column("result")), output_format(options))
     return OK
 
 
@@ -162,7 +162,7 @@ def _abort_hanging(client: Client, options: argparse.Namespace) -> int:
     found = [each for each in find_hanging(client, {partitions[0].topic}, now_ms) if each.partition in partitions]
     if not found:
         raise ClientError(f"No transaction hangs in {options.hanging}")
-    show(map(_hanging_row, found), _HANGING_COLUMNS, shape_for(options))
+    show(map(_hanging_row, found), _HANGING_COLUMNS, output_format(options))
     confirm(
         "Abort the hanging transaction? Consumers with isolation.level=read_committed will not get its records.",
         options.yes,

@@ -13,7 +13,7 @@ from client.client import Client, Node
 from client.errors import ClientError, NoBrokersError, UnreachableError
 from client.escaping import escape
 from client.settings import Settings
-from commands.kafka.connecting import open_client
+from commands.kafka.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Options
 from protocol.apis import APIS
 from protocol.messages.api_versions import ApiVersionsResponse

@@ -15,8 +15,16 @@ from client.escaping import escape
 from client.groups import list_all_groups
 from client.topics import topic_names
 from commands.kafka import quota_configs
-from commands.kafka.connecting import open_client, read_properties
-from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, Parsed, Takes, UsageError
+from commands.kafka.connection import open_client, read_properties
+from commands.kafka.options import (
+    BOOTSTRAP_SERVER,
+    COMMAND_CONFIG,
+    Option,
+    Options,
+    ParsedOptions,
+    UsageError,
+    ValueMode,
+)
 from commands.kafka.quota_configs import CLIENTS, DEFAULT, IPS, USERS
 
 OPTIONS: Final = Options(
@@ -25,41 +33,41 @@ OPTIONS: Final = Options(
     "client-metrics or group",
     (
         BOOTSTRAP_SERVER,
-        Option("bootstrap-controller", "addresses of controllers", Takes.TEXT, "HOST:PORT,..."),
+        Option("bootstrap-controller", "addresses of controllers", ValueMode.TEXT, "HOST:PORT,..."),
         COMMAND_CONFIG,
         Option("describe", "print settings"),
         Option("alter", "change settings"),
         Option("all", "describe also settings that nobody has changed"),
-        Option("add-config", "settings to change; [a,b] is a value with a comma", Takes.TEXT, "KEY=VALUE,..."),
-        Option("add-config-file", "a file of properties to set", Takes.TEXT, "FILE"),
-        Option("delete-config", "settings to reset", Takes.TEXT, "KEY,..."),
+        Option("add-config", "settings to change; [a,b] is a value with a comma", ValueMode.TEXT, "KEY=VALUE,..."),
+        Option("add-config-file", "a file of properties to set", ValueMode.TEXT, "FILE"),
+        Option("delete-config", "settings to reset", ValueMode.TEXT, "KEY,..."),
         Option(
             "entity-type",
             "topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips; users and clients may be "
             "given together",
-            Takes.TEXT,
+            ValueMode.TEXT,
             "TYPE",
         ),
-        Option("entity-name", "the name of one of them", Takes.TEXT, "NAME"),
+        Option("entity-name", "the name of one of them", ValueMode.TEXT, "NAME"),
         Option("entity-default", "the defaults of all brokers, users, clients or ips"),
-        Option("topic", "the same as --entity-type topics --entity-name TOPIC", Takes.TEXT, "TOPIC"),
-        Option("broker", "the same for a broker", Takes.TEXT, "ID"),
+        Option("topic", "the same as --entity-type topics --entity-name TOPIC", ValueMode.TEXT, "TOPIC"),
+        Option("broker", "the same for a broker", ValueMode.TEXT, "ID"),
         Option("broker-defaults", "the same for all brokers"),
-        Option("broker-logger", "the same for the loggers of a broker", Takes.TEXT, "ID"),
-        Option("group", "the same for a group", Takes.TEXT, "GROUP"),
-        Option("client-metrics", "the same for a subscription of client metrics", Takes.TEXT, "NAME"),
-        Option("user", "the same for the quotas and passwords of a user", Takes.TEXT, "USER"),
+        Option("broker-logger", "the same for the loggers of a broker", ValueMode.TEXT, "ID"),
+        Option("group", "the same for a group", ValueMode.TEXT, "GROUP"),
+        Option("client-metrics", "the same for a subscription of client metrics", ValueMode.TEXT, "NAME"),
+        Option("user", "the same for the quotas and passwords of a user", ValueMode.TEXT, "USER"),
         Option("user-defaults", "the same for all users"),
-        Option("client", "the same for the quotas of a client id", Takes.TEXT, "ID"),
+        Option("client", "the same for the quotas of a client id", ValueMode.TEXT, "ID"),
         Option("client-defaults", "the same for all client ids"),
-        Option("ip", "the same for the quotas of an address", Takes.TEXT, "ADDRESS"),
+        Option("ip", "the same for the quotas of an address", ValueMode.TEXT, "ADDRESS"),
         Option("ip-defaults", "the same for all addresses"),
         Option("force", "without effect, because nothing is asked"),
     ),
 )
 
 
-class Kind(NamedTuple):
+class EntityKind(NamedTuple):
     resource_type: int
     source: int | None
     """The source of a value that was set for this very entity."""
@@ -67,11 +75,11 @@ class Kind(NamedTuple):
 
 TOPICS, BROKERS, LOGGERS, CLIENT_METRICS, GROUPS = "topics", "brokers", "broker-loggers", "client-metrics", "groups"
 _KINDS: Final = {
-    TOPICS: Kind(2, 1),
-    BROKERS: Kind(4, 2),
-    LOGGERS: Kind(8, None),
-    CLIENT_METRICS: Kind(16, 7),
-    GROUPS: Kind(32, 8),
+    TOPICS: EntityKind(2, 1),
+    BROKERS: EntityKind(4, 2),
+    LOGGERS: EntityKind(8, None),
+    CLIENT_METRICS: EntityKind(16, 7),
+    GROUPS: EntityKind(32, 8),
 }
 SCRAM: Final = "SCRAM-"
 """Begins the keys that are passwords of users."""
@@ -137,7 +145,7 @@ def run(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _entities(options: Parsed) -> tuple[list[str], list[str]]:
+def _entities(options: ParsedOptions) -> tuple[list[str], list[str]]:
     """Returns the kinds of entities that the command is about, and their names. Fewer names than kinds stand for all
     there are."""
     flags = [flag for flag in (*_FLAGS, *_DEFAULT_FLAGS) if options.has(flag)]
@@ -208,7 +216,7 @@ def _entries(client: Client, kind: str, name: str, *, is_all: bool) -> list[Entr
     )
 
 
-def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: Parsed) -> None:
+def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: ParsedOptions) -> None:
     if len(names) != len(kinds):
         raise UsageError("An entity name must be specified for every entity type")
     file = options.value("add-config-file")

@@ -12,7 +12,7 @@ from client.escaping import escape
 from client.groups import CONSUMER, DEAD, EMPTY, Group, describe_group
 from client.lag import describe_lag
 from commands.kafka.java_errors import exception
-from commands.kafka.options import Parsed
+from commands.kafka.options import ParsedOptions
 from commands.kafka.tables import MISSING, Column, lines, print_apart
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -20,8 +20,8 @@ from protocol.ids import TopicPartition
 STABLE: Final = "Stable"
 
 
-def describe(client: Client, names: Sequence[str], options: Parsed) -> None:
-    groups = [_described(client, name) for name in sorted(names)]
+def describe(client: Client, names: Sequence[str], options: ParsedOptions) -> None:
+    groups = [_describe_group(client, name) for name in sorted(names)]
     is_verbose = options.has("verbose")
     for group in groups:
         if group.state == DEAD:
@@ -33,12 +33,12 @@ def describe(client: Client, names: Sequence[str], options: Parsed) -> None:
             table = _state(group, is_verbose)
         else:
             table = _offsets(client, group, is_verbose)
-        _tell_state(group)
+        _print_state(group)
         if table:
             print_apart(table)
 
 
-def _described(client: Client, name: str) -> Group:
+def _describe_group(client: Client, name: str) -> Group:
     try:
         return describe_group(client, name)
     except RefusedError as error:
@@ -47,7 +47,7 @@ def _described(client: Client, name: str) -> Group:
         raise ClientError(exception(error.code, f"Group {name} not found.")) from error
 
 
-def _tell_state(group: Group) -> None:
+def _print_state(group: Group) -> None:
     if group.state == EMPTY:
         said = f"Consumer group '{escape(group.id)}' has no active members."
     elif group.state != STABLE:

@@ -13,7 +13,7 @@ from client.client import Client
 from client.escaping import escape
 from client.groups import CONSUMER, list_groups
 from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, TOPICS, GroupTool, chosen
-from commands.kafka.options import Option, Options, Parsed, Takes
+from commands.kafka.options import Option, Options, ParsedOptions, ValueMode
 from commands.kafka.tables import Column, lines
 from protocol.patterns.re2 import compile_re2
 from protocol.patterns.syntax import PatternError
@@ -24,11 +24,11 @@ OPTIONS: Final = Options(
     "or reset consumer group offsets.",
     (
         *COMMON,
-        Option("type", "with --list show the type, and only groups of these", Takes.PERHAPS, "TYPE,..."),
+        Option("type", "with --list show the type, and only groups of these", ValueMode.PERHAPS, "TYPE,..."),
         *OF_OFFSETS,
         *TOPICS,
         *RELATIVE,
-        Option("validate-regex", "check an expression for subscriptions, without a cluster", Takes.TEXT, "REGEX"),
+        Option("validate-regex", "check an expression for subscriptions, without a cluster", ValueMode.TEXT, "REGEX"),
     ),
 )
 _STATES: Final = ("Dead", "CompletingRebalance", "PreparingRebalance", "Reconciling", "Stable", "Assigning", "Empty")
@@ -46,7 +46,7 @@ def run(arguments: Sequence[str]) -> int:
     return TOOL.run(options, _run)
 
 
-def _run(client: Client, action: str, options: Parsed) -> None:
+def _run(client: Client, action: str, options: ParsedOptions) -> None:
     match action:
         case "list":
             _list(client, options)
@@ -75,7 +75,7 @@ def _validate_regex(text: str) -> None:
         print(f"The regular expression `{escape(text)}` is valid.")
 
 
-def _list(client: Client, options: Parsed) -> None:
+def _list(client: Client, options: ParsedOptions) -> None:
     states = chosen(options.value("state"), _STATES, "state list", "states")
     types = chosen(options.value("type"), _TYPES, "types list", "types")
     groups = list_groups(client, states, types)

@@ -15,7 +15,7 @@ from client.errors import ClientError
 from client.escaping import escape
 from client.settings import Settings, settings_of
 from commands.examples import CommandParser
-from commands.kafka.connecting import client_properties
+from commands.kafka.connection import client_properties
 from commands.kafka.options import UsageError
 
 PAUSE_S: Final = 1.0

@@ -19,8 +19,8 @@ from client.offsets import (
     list_offsets,
 )
 from client.topics import INTERNAL, topic_names
-from commands.kafka.connecting import open_client
-from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, Parsed, Takes
+from commands.kafka.connection import open_client
+from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
 from commands.kafka.topic_filter import partition_rule, topic_pattern
 from protocol.ids import TopicPartition
 
@@ -29,15 +29,15 @@ OPTIONS: Final = Options(
     "An interactive shell for getting topic-partition offsets.",
     (
         BOOTSTRAP_SERVER,
-        Option("broker-list", "the same, as older releases had it", Takes.TEXT, "HOST:PORT,..."),
+        Option("broker-list", "the same, as older releases had it", ValueMode.TEXT, "HOST:PORT,..."),
         COMMAND_CONFIG,
-        Option("topic", "a name or a regular expression", Takes.TEXT, "TOPIC"),
-        Option("partitions", "only these partitions", Takes.TEXT, "N,..."),
-        Option("topic-partitions", "topics and partitions, as orders:0-3,letters:1", Takes.TEXT, "RULE,..."),
-        Option("time", "latest, earliest, max-timestamp, or a time in milliseconds", Takes.TEXT, "TIME"),
+        Option("topic", "a name or a regular expression", ValueMode.TEXT, "TOPIC"),
+        Option("partitions", "only these partitions", ValueMode.TEXT, "N,..."),
+        Option("topic-partitions", "topics and partitions, as orders:0-3,letters:1", ValueMode.TEXT, "RULE,..."),
+        Option("time", "latest, earliest, max-timestamp, or a time in milliseconds", ValueMode.TEXT, "TIME"),
         Option("exclude-internal-topics", "leave out Kafka's own topics"),
-        Option("offsets", "without effect, as with Apache Kafka since 3.0", Takes.NUMBER, "N"),
-        Option("max-wait-ms", "the same", Takes.NUMBER, "MS"),
+        Option("offsets", "without effect, as with Apache Kafka since 3.0", ValueMode.NUMBER, "N"),
+        Option("max-wait-ms", "the same", ValueMode.NUMBER, "MS"),
     ),
 )
 _PLACES: Final = {
@@ -88,7 +88,7 @@ def _place(text: str) -> int:
         ) from None
 
 
-def _filter(options: Parsed) -> Callable[[TopicPartition], bool]:
+def _filter(options: ParsedOptions) -> Callable[[TopicPartition], bool]:
     rules = options.value("topic-partitions")
     if rules is not None:
         if options.has("topic") or options.has("partitions"):

@@ -11,9 +11,17 @@ from client.errors import ClientError, RefusedError
 from client.escaping import escape
 from client.groups import CONSUMER, Group, Listing, delete_group, list_all_groups, list_groups
 from client.settings import Settings
-from commands.kafka.connecting import open_client
+from commands.kafka.connection import open_client
 from commands.kafka.java_errors import exception
-from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, Parsed, Takes, UsageError
+from commands.kafka.options import (
+    BOOTSTRAP_SERVER,
+    COMMAND_CONFIG,
+    Option,
+    Options,
+    ParsedOptions,
+    UsageError,
+    ValueMode,
+)
 from commands.kafka.tables import Column, lines
 from protocol.ids import TopicPartition
 
@@ -27,13 +35,15 @@ COMMON: Final = (
     Option("list", "list groups"),
     Option("describe", "show offsets, lag and members of groups"),
     Option("delete", "delete groups without members"),
-    Option("group", "the group (repeatable)", Takes.TEXT, "GROUP"),
+    Option("group", "the group (repeatable)", ValueMode.TEXT, "GROUP"),
     Option("all-groups", "all groups"),
     Option("offsets", "describe offsets, as without it"),
     Option("members", "describe members"),
-    Option("state", "describe the state; with --list show it, and only groups in these", Takes.PERHAPS, "STATE,..."),
+    Option(
+        "state", "describe the state; with --list show it, and only groups in these", ValueMode.PERHAPS, "STATE,..."
+    ),
     Option("verbose", "describe more"),
-    Option("timeout", "how long to wait for the cluster (30000)", Takes.NUMBER, "MS"),
+    Option("timeout", "how long to wait for the cluster (30000)", ValueMode.NUMBER, "MS"),
 )
 OF_OFFSETS: Final = (
     Option("reset-offsets", "set the offsets of groups without members"),
@@ -41,20 +51,20 @@ OF_OFFSETS: Final = (
     Option("to-earliest", "reset to the first record"),
     Option("to-latest", "reset to the end"),
     Option("to-current", "keep the group's offsets"),
-    Option("to-offset", "reset to an offset", Takes.NUMBER, "OFFSET"),
-    Option("to-datetime", "reset to a time, as 2026-01-31T09:30:00.000", Takes.TEXT, "TIME"),
-    Option("from-file", "reset to the offsets in a file, as --export prints it", Takes.TEXT, "FILE"),
+    Option("to-offset", "reset to an offset", ValueMode.NUMBER, "OFFSET"),
+    Option("to-datetime", "reset to a time, as 2026-01-31T09:30:00.000", ValueMode.TEXT, "TIME"),
+    Option("from-file", "reset to the offsets in a file, as --export prints it", ValueMode.TEXT, "FILE"),
     Option("dry-run", "only show the new offsets"),
     Option("execute", "set it"),
     Option("export", "print offsets as CSV"),
 )
 TOPICS: Final = (
-    Option("topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", Takes.TEXT, "TOPIC"),
+    Option("topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", ValueMode.TEXT, "TOPIC"),
     Option("all-topics", "all topics in which the group has offsets"),
 )
 RELATIVE: Final = (
-    Option("shift-by", "reset to so many records later, or earlier", Takes.NUMBER, "N"),
-    Option("by-duration", "reset to so long ago, as P1DT12H", Takes.TEXT, "DURATION"),
+    Option("shift-by", "reset to so many records later, or earlier", ValueMode.NUMBER, "N"),
+    Option("by-duration", "reset to so long ago, as P1DT12H", ValueMode.TEXT, "DURATION"),
 )
 _ACTIONS: Final = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 _FITTING: Final = {
@@ -84,10 +94,10 @@ class GroupTool(NamedTuple):
     topic_option: str = "topic"
     all_topics_option: str = "all-topics"
 
-    def has_topics(self, options: Parsed) -> bool:
+    def has_topics(self, options: ParsedOptions) -> bool:
         return options.has(self.topic_option) or options.has(self.all_topics_option)
 
-    def checked_action(self, options: Parsed) -> str:
+    def checked_action(self, options: ParsedOptions) -> str:
         usage = self.options.usage
         known = [action for action in _ACTIONS if any(each.name == action for each in self.options.all)]
         actions = [action for action in known if options.has(action)]
@@ -110,7 +120,7 @@ class GroupTool(NamedTuple):
             raise usage(f"Option [delete-offsets] takes the following options: [{self.topic_option}], [group]")
         return action
 
-    def run(self, options: Parsed, act: Callable[[Client, str, Parsed], None]) -> int:
+    def run(self, options: ParsedOptions, act: Callable[[Client, str, ParsedOptions], None]) -> int:
         """Checks the command line, and has `act` do its action."""
         action, timeout_ms = self.checked_action(options), options.number("timeout")
         settings = Settings(api_timeout_s=TIMEOUT_S if timeout_ms is None else timeout_ms / 1000)
@@ -127,12 +137,12 @@ class GroupTool(NamedTuple):
             return list_groups(client, states)
         return [each for each in list_all_groups(client, states) if each.type == self.type]
 
-    def named(self, client: Client, options: Parsed) -> list[str]:
+    def named(self, client: Client, options: ParsedOptions) -> list[str]:
         if options.has("all-groups"):
             return [group.id for group in self.listed(client)]
         return list(dict.fromkeys(options.values("group")))
 
-    def print_list(self, client: Client, options: Parsed) -> None:
+    def print_list(self, client: Client, options: ParsedOptions) -> None:
         groups = self.listed(client, chosen(options.value("state"), self.states, "state list", "states"))
         if options.has("state"):
             print(*lines((Column("GROUP", 15), Column("STATE")), [(each.id, each.state) for each in groups]), sep="\n")

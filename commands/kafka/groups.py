@@ -7,8 +7,8 @@ from typing import Final
 
 from client.escaping import escape
 from client.groups import CLASSIC, CONSUMER, SHARE, STREAMS, Listing, list_all_groups
-from commands.kafka.connecting import open_client
-from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, Parsed, Takes
+from commands.kafka.connection import open_client
+from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
 
 OPTIONS: Final = Options(
     "kafka-groups",
@@ -17,8 +17,8 @@ OPTIONS: Final = Options(
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
         Option("list", "list groups"),
-        Option("group-type", "only groups of this type: classic, consumer, share or streams", Takes.TEXT, "TYPE"),
-        Option("protocol", "only groups with this protocol type, such as connect", Takes.TEXT, "PROTOCOL"),
+        Option("group-type", "only groups of this type: classic, consumer, share or streams", ValueMode.TEXT, "TYPE"),
+        Option("protocol", "only groups with this protocol type, such as connect", ValueMode.TEXT, "PROTOCOL"),
         Option("consumer", "only groups of consumers, of both protocols"),
         Option("share", "only share groups"),
         Option("streams", "only streams groups"),
@@ -42,7 +42,7 @@ def run(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _check(options: Parsed) -> None:
+def _check(options: ParsedOptions) -> None:
     if not options.has("list"):
         raise OPTIONS.usage("Command must include exactly one action: --list.")
     if (options.value("group-type") or CLASSIC).lower() not in (CLASSIC, CONSUMER, SHARE, STREAMS):
@@ -52,7 +52,7 @@ def _check(options: Parsed) -> None:
         raise OPTIONS.usage(f'Option "[{filters[0]}]" can\'t be used with option "[{filters[1]}]"')
 
 
-def _is_wanted(group: Listing, options: Parsed) -> bool:
+def _is_wanted(group: Listing, options: ParsedOptions) -> bool:
     wanted = options.value("group-type") or next((name for name in (SHARE, STREAMS) if options.has(name)), group.type)
     return (
         group.type == wanted.lower()

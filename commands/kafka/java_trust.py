@@ -19,7 +19,7 @@ from typing import Any, Final
 from client.credentials.host_names import bare_host, is_for_host
 from protocol.records.native import native as _native
 
-_NOBODY_KNOWN: Final = frozenset({2, 18, 19, 20, 21})
+_UNTRUSTED_CHAIN_CODES: Final = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's codes for a chain that does not end with one that is trusted and has signed itself."""
 _NO_ISSUER: Final = 20
 _OTHER_HOST: Final = 62
@@ -33,14 +33,14 @@ _kept: Final[list[object]] = []
 """Functions that the library may call at any time."""
 
 
-def trusting_as_java(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:
+def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:
     """Returns settings for the next client that is made with `library`, which is to trust these certificates."""
     path = getattr(_native, "__file__", None)
     if path is None or not hasattr(helper := ctypes.CDLL(path), "conf_init"):
         return {}
     set_verify = ctypes.CDLL(library.cimpl.__file__).rd_kafka_conf_set_ssl_cert_verify_cb
     set_verify.restype, set_verify.argtypes = c_int, [c_void_p, _Verify]
-    verify = _Verify(_verifying(frozenset(map(ssl.PEM_cert_to_DER_cert, trusted))))
+    verify = _Verify(_make_verify_callback(frozenset(map(ssl.PEM_cert_to_DER_cert, trusted))))
 
     def on_configuration(configuration: int) -> int:
         set_verify(configuration, verify)
@@ -52,7 +52,7 @@ def trusting_as_java(library: ModuleType, trusted: Iterable[str]) -> dict[str, A
     return {"plugin.library.paths": path}
 
 
-def _verifying(trusted: frozenset[bytes]) -> Callable[..., int]:
+def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
     """Returns the function that OpenSSL asks: of what it finds wrong with a chain, and then of each certificate, from
     that of the authority to that of the broker. It has seen by then that each is signed by the one before."""
     unknown: set[int] = set()
@@ -62,12 +62,12 @@ def _verifying(trusted: frozenset[bytes]) -> Callable[..., int]:
         certificate, thread = ctypes.string_at(start, size), threading.get_native_id()
         if certificate in trusted:
             unknown.discard(thread)
-        elif problem[0] in _NOBODY_KNOWN:
+        elif problem[0] in _UNTRUSTED_CHAIN_CODES:
             unknown.add(thread)
         if problem[0] == _OTHER_HOST:
             is_good = is_for_host(certificate, bare_host(node.decode().rpartition(":")[0]))
         else:
-            is_good = problem[0] in (0, *_NOBODY_KNOWN) and (depth > 0 or thread not in unknown)
+            is_good = problem[0] in (0, *_UNTRUSTED_CHAIN_CODES) and (depth > 0 or thread not in unknown)
         if is_good:
             problem[0] = 0
         else:

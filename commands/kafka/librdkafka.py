@@ -23,12 +23,12 @@ from client.errors import ClientError, RefusedError, WrongAddressError, with_rem
 from client.escaping import escape
 from client.packages import install_command
 from client.settings import Settings, security_of, settings_of
-from commands.kafka.connecting import client_properties, key_values
+from commands.kafka.connection import client_properties, key_values
 from commands.kafka.library_settings import is_of_java, library_settings
-from commands.kafka.options import Parsed
+from commands.kafka.options import ParsedOptions
 
 TOLD_MAX: Final = 100
-_told: Final[set[str]] = set()
+_printed_warnings: Final[set[str]] = set()
 """What `warn` has printed, for it is called again for every attempt."""
 
 _NOT_LET_IN: Final = re.compile(
@@ -58,7 +58,7 @@ def as_client_errors() -> Iterator[None]:
         raise ClientError(escape(error.args[0].str().strip())) from error
 
 
-def given_properties(kind: str, options: Parsed, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
+def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
     """Returns the properties of a producer or a consumer: those in files, and above them those on the command line."""
     properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
     for name in pairs:
@@ -69,13 +69,13 @@ def given_properties(kind: str, options: Parsed, files: Sequence[str], pairs: Se
     return properties
 
 
-def translated(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:
+def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:
     """Returns Java's properties in the words of the library. `kind` is producer or consumer.
 
     What the library has to say goes to standard error."""
     settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn, **library_settings(kind, properties)}
     if security_of(properties).protocol != PLAINTEXT:
-        settings |= _secured(properties)
+        settings |= _security_settings(properties)
     return settings
 
 
@@ -86,11 +86,11 @@ def _silent() -> logging.Logger:
     return logger
 
 
-def _secured(properties: Mapping[str, str]) -> dict[str, Any]:
+def _security_settings(properties: Mapping[str, str]) -> dict[str, Any]:
     """Returns keys, certificates and what else there is of security. They have been found to be right."""
     from client.credentials.contexts import IDENTIFICATION, checks_host
     from client.credentials.stores import key_entry, trusted_certificates
-    from commands.kafka.java_trust import trusting_as_java
+    from commands.kafka.java_trust import java_trust_settings
 
     settings: dict[str, Any] = {"security.protocol": properties["security.protocol"].strip().lower()}
     settings[IDENTIFICATION] = "https" if checks_host(properties) else "none"
@@ -100,7 +100,7 @@ def _secured(properties: Mapping[str, str]) -> dict[str, Any]:
         if entry.password is not None:
             settings["ssl.key.password"] = entry.password
     if trusted is not None:
-        settings |= {"ssl.ca.pem": "".join(trusted), **trusting_as_java(library(), trusted)}
+        settings |= {"ssl.ca.pem": "".join(trusted), **java_trust_settings(library(), trusted)}
     if settings["security.protocol"] != "ssl":
         settings |= _login(properties)
     return settings
@@ -132,8 +132,8 @@ def warn(error: object) -> None:
     text = text_of(error)
     if text.endswith("brokers are down"):
         text += f"; `{command('doctor')}` finds the cause"  # The library keeps to itself that a port wants TLS, say.
-    if text not in _told and len(_told) < TOLD_MAX:
-        _told.add(text)
+    if text not in _printed_warnings and len(_printed_warnings) < TOLD_MAX:
+        _printed_warnings.add(text)
         print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
 
 

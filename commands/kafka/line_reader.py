@@ -57,9 +57,9 @@ class LineReader:
     def read(self, source: Source) -> Iterator[Line]:
         for line in _lines(source):
             self._number += 1
-            yield self._parsed(line)
+            yield self._parse_line(line)
 
-    def _parsed(self, line: bytes) -> Line:
+    def _parse_line(self, line: bytes) -> Line:
         rest = line
         headers, rest = self._cut(self._parse_headers, rest, line, self._headers_delimiter, "headers delimiter")
         key, rest = self._cut(self._parse_key, rest, line, self._key_separator, "key separator")

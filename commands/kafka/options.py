@@ -19,7 +19,7 @@ class UsageError(Exception):
     """The command line cannot be used; the text says why."""
 
 
-class Takes(Enum):
+class ValueMode(Enum):
     NOTHING = ""
     TEXT = "text"
     NUMBER = "number"
@@ -30,17 +30,17 @@ class Takes(Enum):
 class Option(NamedTuple):
     name: str
     help: str
-    takes: Takes = Takes.NOTHING
+    takes: ValueMode = ValueMode.NOTHING
     example: str = "VALUE"
 
 
-BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "addresses of brokers", Takes.TEXT, "HOST:PORT,...")
-COMMAND_CONFIG: Final = Option("command-config", "a file of properties for the client", Takes.TEXT, "FILE")
+BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "addresses of brokers", ValueMode.TEXT, "HOST:PORT,...")
+COMMAND_CONFIG: Final = Option("command-config", "a file of properties for the client", ValueMode.TEXT, "FILE")
 
 _ZOOKEEPER: Final = "this command line cannot go by way of ZooKeeper. Use --bootstrap-server HOST:9092 alone"
 
 
-class Parsed:
+class ParsedOptions:
     def __init__(self, values: dict[str, list[str]], order: Sequence[str] = ()) -> None:
         self._values = values
         self.order = order
@@ -80,7 +80,7 @@ class Options:
         self.all = tuple(self._options.values())
         self.later = tuple(sorted(later.split()))
 
-    def parse(self, arguments: Sequence[str]) -> Parsed | None:
+    def parse(self, arguments: Sequence[str]) -> ParsedOptions | None:
         """Returns the options of a command line.
 
         It returns None where only the help or the version was wanted, which it has printed then."""
@@ -103,7 +103,7 @@ class Options:
                 return None
             self._take(self._option(name), value if equals else "", words, values)
             order.append(name)
-        return Parsed(values, order)
+        return ParsedOptions(values, order)
 
     def usage(self, problem: str) -> UsageError:
         """Returns an error that tells the problem, and below it the options that there are."""
@@ -129,9 +129,9 @@ class Options:
 
     def _take(self, option: Option, value: str, words: list[str], values: dict[str, list[str]]) -> None:
         taken = values.setdefault(option.name, [])
-        if option.takes is Takes.NOTHING:
+        if option.takes is ValueMode.NOTHING:
             return
-        if not value and option.takes is Takes.PERHAPS:
+        if not value and option.takes is ValueMode.PERHAPS:
             if not words or words[-1].startswith("-"):
                 return
             value = words.pop()
@@ -139,7 +139,7 @@ class Options:
             if not words:
                 raise UsageError(f"Option {option.name} requires an argument")
             value = words.pop()
-        if option.takes is Takes.NUMBER:
+        if option.takes is ValueMode.NUMBER:
             _check_number(option.name, value)
         taken.append(value)
 
@@ -153,9 +153,9 @@ def _check_number(name: str, value: str) -> None:
 
 def _shown(option: Option) -> str:
     match option.takes:
-        case Takes.NOTHING:
+        case ValueMode.NOTHING:
             return f"--{option.name}"
-        case Takes.PERHAPS:
+        case ValueMode.PERHAPS:
             return f"--{option.name} [{option.example}]"
         case _:
             return f"--{option.name} {option.example}"

@@ -17,7 +17,7 @@ from client.share_groups import delete_start_offsets, start_offsets
 from commands.kafka.consumer_group_tables import assignment_text
 from commands.kafka.group_tool import COMMON, OF_OFFSETS, TOPICS, GroupTool
 from commands.kafka.java_errors import sentence
-from commands.kafka.options import Options, Parsed
+from commands.kafka.options import Options, ParsedOptions
 from commands.kafka.reset_offsets import reset
 from commands.kafka.tables import Column, lines, print_apart
 
@@ -35,7 +35,7 @@ def run(arguments: Sequence[str]) -> int:
     return 0 if options is None else TOOL.run(options, _act)
 
 
-def _act(client: Client, action: str, options: Parsed) -> None:
+def _act(client: Client, action: str, options: ParsedOptions) -> None:
     match action:
         case "list":
             TOOL.print_list(client, options)
@@ -50,7 +50,7 @@ def _act(client: Client, action: str, options: Parsed) -> None:
             _delete_offsets(client, options.needed("group"), options.values("topic"))
 
 
-def _describe(client: Client, group: Group, options: Parsed) -> None:
+def _describe(client: Client, group: Group, options: ParsedOptions) -> None:
     is_verbose = options.has("verbose")
     if not options.has("members") and not options.has("state"):
         print_apart(_offsets(client, group, is_verbose))

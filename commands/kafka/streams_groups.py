@@ -16,7 +16,7 @@ from client.lag import describe_full_lag
 from commands.kafka import internal_topics
 from commands.kafka.delete_offsets import delete_and_report
 from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, GroupTool
-from commands.kafka.options import Option, Options, Parsed, Takes
+from commands.kafka.options import Option, Options, ParsedOptions, ValueMode
 from commands.kafka.reset_offsets import committed_inputs, reset
 from commands.kafka.tables import Column, lines
 
@@ -27,9 +27,11 @@ OPTIONS: Final = Options(
         *COMMON,
         *OF_OFFSETS,
         *RELATIVE,
-        Option("input-topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", Takes.TEXT, "TOPIC"),
+        Option("input-topic", "a topic, or some of its partitions as TOPIC:0,1 (repeatable)", ValueMode.TEXT, "TOPIC"),
         Option("all-input-topics", "all source topics in which the group has offsets"),
-        Option("delete-internal-topic", "after a reset, delete this internal topic (repeatable)", Takes.TEXT, "TOPIC"),
+        Option(
+            "delete-internal-topic", "after a reset, delete this internal topic (repeatable)", ValueMode.TEXT, "TOPIC"
+        ),
         Option("delete-all-internal-topics", "after a reset or with the group, delete its internal topics"),
     ),
     later="topology",
@@ -44,7 +46,7 @@ def run(arguments: Sequence[str]) -> int:
     return 0 if options is None else TOOL.run(options, _act)
 
 
-def _act(client: Client, action: str, options: Parsed) -> None:
+def _act(client: Client, action: str, options: ParsedOptions) -> None:
     match action:
         case "list":
             TOOL.print_list(client, options)
@@ -62,7 +64,7 @@ def _act(client: Client, action: str, options: Parsed) -> None:
             delete_and_report(client, group, topics)
 
 
-def _delete(client: Client, groups: Sequence[str], options: Parsed) -> None:
+def _delete(client: Client, groups: Sequence[str], options: ParsedOptions) -> None:
     # A deleted group has no topology any more.
     topics = {group: internal_topics.of(client, group) for group in groups if options.has("delete-all-internal-topics")}
     deleted = [group for group in TOOL.delete(client, groups, "', '") if topics.get(group)]
@@ -71,7 +73,7 @@ def _delete(client: Client, groups: Sequence[str], options: Parsed) -> None:
         print(f"Deletion of associated internal topics of the streams groups ('{names}') was successful.")
 
 
-def _reset(client: Client, options: Parsed) -> None:
+def _reset(client: Client, options: ParsedOptions) -> None:
     for name in ("delete-all-internal-topics", "delete-internal-topic"):
         if options.has(name) and not options.has("execute"):
             raise OPTIONS.usage(f"Option [{name}] takes [execute] when [reset-offsets] is used.")
@@ -83,7 +85,7 @@ def _reset(client: Client, options: Parsed) -> None:
         internal_topics.delete(client, group, topics)
 
 
-def _describe(client: Client, group: Group, options: Parsed) -> None:
+def _describe(client: Client, group: Group, options: ParsedOptions) -> None:
     is_verbose = options.has("verbose")
     if options.has("state"):
         if group.state == EMPTY:

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 from client.client import Client
 from commands.examples import CommandParser
-from commands.kafka.connecting import open_client
+from commands.kafka.connection import open_client
 
 
 class Parser(CommandParser):

@@ -24,15 +24,15 @@ from client.topics import (
     describe_topics,
     topic_names,
 )
-from commands.kafka.connecting import open_client
+from commands.kafka.connection import open_client
 from commands.kafka.options import (
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
     Option,
     Options,
-    Parsed,
-    Takes,
+    ParsedOptions,
     UsageError,
+    ValueMode,
 )
 from commands.kafka.topic_filter import topic_pattern
 from protocol.errors import ErrorCode
@@ -59,11 +59,11 @@ OPTIONS: Final = Options(
         Option("create", "create a topic"),
         Option("alter", "give a topic more partitions"),
         Option("delete", "delete topics"),
-        Option("topic", "a name, or for all but --create a regular expression", Takes.TEXT, "TOPIC"),
-        Option("partitions", "the number of partitions", Takes.NUMBER, "N"),
-        Option("replication-factor", "the number of replicas of each partition", Takes.NUMBER, "N"),
-        Option("replica-assignment", "brokers of each partition, as 1:2,2:3", Takes.TEXT, "ID:ID,..."),
-        Option("config", "a setting of the new topic (repeatable)", Takes.TEXT, "KEY=VALUE"),
+        Option("topic", "a name, or for all but --create a regular expression", ValueMode.TEXT, "TOPIC"),
+        Option("partitions", "the number of partitions", ValueMode.NUMBER, "N"),
+        Option("replication-factor", "the number of replicas of each partition", ValueMode.NUMBER, "N"),
+        Option("replica-assignment", "brokers of each partition, as 1:2,2:3", ValueMode.TEXT, "ID:ID,..."),
+        Option("config", "a setting of the new topic (repeatable)", ValueMode.TEXT, "KEY=VALUE"),
         Option("if-not-exists", "with --create: it is no error if the topic exists"),
         Option("if-exists", "it is no error if there is no such topic"),
         Option("exclude-internal", "leave out Kafka's own topics"),
@@ -72,8 +72,8 @@ OPTIONS: Final = Options(
         Option("under-min-isr-partitions", "describe only partitions with fewer replicas in sync than they need"),
         Option("at-min-isr-partitions", "describe only partitions with no more replicas in sync than they need"),
         Option("topics-with-overrides", "describe only topics with settings of their own"),
-        Option("partition-size-limit-per-response", "partitions that are asked for at once", Takes.NUMBER, "N"),
-        Option("delete-config", "without effect, as with Apache Kafka since 4.0", Takes.TEXT, "KEY"),
+        Option("partition-size-limit-per-response", "partitions that are asked for at once", ValueMode.NUMBER, "N"),
+        Option("delete-config", "without effect, as with Apache Kafka since 4.0", ValueMode.TEXT, "KEY"),
     ),
     later="topic-id",
 )
@@ -93,7 +93,7 @@ def run(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _checked_action(options: Parsed) -> str:
+def _checked_action(options: ParsedOptions) -> str:
     actions = [action for action in ACTIONS if options.has(action)]
     if len(actions) != 1:
         raise OPTIONS.usage(
@@ -138,11 +138,11 @@ _FITTING: Final = {
 }
 
 
-def _list(client: Client, options: Parsed) -> None:
+def _list(client: Client, options: ParsedOptions) -> None:
     print("\n".join(map(escape, _wanted(client, options))))
 
 
-def _create(client: Client, options: Parsed) -> None:
+def _create(client: Client, options: ParsedOptions) -> None:
     name = options.needed("topic")
     partitions, replicas = options.number("partitions"), options.number("replication-factor")
     topic = NewTopic(
@@ -170,7 +170,7 @@ def _create(client: Client, options: Parsed) -> None:
     print(f"Created topic {escape(name)}.")
 
 
-def _alter(client: Client, options: Parsed) -> None:
+def _alter(client: Client, options: ParsedOptions) -> None:
     names = _existing(client, options)
     if not names:
         return
@@ -184,13 +184,13 @@ def _alter(client: Client, options: Parsed) -> None:
     add_partitions(client, dict.fromkeys(names, total), new)
 
 
-def _delete(client: Client, options: Parsed) -> None:
+def _delete(client: Client, options: ParsedOptions) -> None:
     names = _existing(client, options)
     if names:
         delete_topics(client, names)
 
 
-def _describe(client: Client, options: Parsed) -> None:
+def _describe(client: Client, options: ParsedOptions) -> None:
     names = _existing(client, options)
     limit = options.number("partition-size-limit-per-response")
     topics = describe_topics(client, names, PAGE_PARTITIONS if limit is None else limit)
@@ -212,7 +212,7 @@ def _describe(client: Client, options: Parsed) -> None:
                 print(_partition_line(topic.name, partition, move))
 
 
-_ACTIONS: Final[dict[str, Callable[[Client, Parsed], None]]] = {
+_ACTIONS: Final[dict[str, Callable[[Client, ParsedOptions], None]]] = {
     "list": _list,
     "create": _create,
     "alter": _alter,
@@ -221,7 +221,9 @@ _ACTIONS: Final[dict[str, Callable[[Client, Parsed], None]]] = {
 }
 
 
-def _chosen(options: Parsed, alive: frozenset[int]) -> Callable[[Partition, int, Reassignment | None], bool] | None:
+def _chosen(
+    options: ParsedOptions, alive: frozenset[int]
+) -> Callable[[Partition, int, Reassignment | None], bool] | None:
     """Returns the rule by which partitions are shown, if not all are: those of any report that was asked for."""
     reports = [name for name in _REPORTS if options.has(name)]
     if not reports:
@@ -278,7 +280,7 @@ def _replication_factor(partition: Partition, move: Reassignment | None) -> int:
     return len(partition.replicas)
 
 
-def _existing(client: Client, options: Parsed) -> list[str]:
+def _existing(client: Client, options: ParsedOptions) -> list[str]:
     """Returns the topics that are meant. It is an error if a name was given and there is none."""
     names = _wanted(client, options)
     topic = options.value("topic")
@@ -287,7 +289,7 @@ def _existing(client: Client, options: Parsed) -> list[str]:
     return names
 
 
-def _wanted(client: Client, options: Parsed) -> list[str]:
+def _wanted(client: Client, options: ParsedOptions) -> list[str]:
     names = topic_names(client)
     if options.has("exclude-internal"):
         names = [name for name in names if name not in INTERNAL]
@@ -298,7 +300,7 @@ def _wanted(client: Client, options: Parsed) -> list[str]:
     return [name for name in names if wanted.fullmatch(name)]
 
 
-def _assignment(options: Parsed) -> list[list[int]]:
+def _assignment(options: ParsedOptions) -> list[list[int]]:
     text = options.value("replica-assignment")
     if not text:
         return []

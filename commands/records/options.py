@@ -9,9 +9,9 @@ from typing import Any, Final
 from client.errors import ClientError
 from client.escaping import escape
 from commands.clusters.arguments import add_common, bootstrap_of
-from commands.kafka.connecting import client_properties, key_values
+from commands.kafka.connection import client_properties, key_values
 from commands.kafka.library_settings import has_counterpart, is_of_java
-from commands.kafka.librdkafka import translated
+from commands.kafka.librdkafka import translate_properties
 from commands.records.template import Part, TemplateError, parse_template
 
 JSON: Final = "json"
@@ -51,7 +51,7 @@ def client_settings(
         **typed,
         "bootstrap.servers": bootstrap_of(options),
     }
-    return translated(kind, properties)
+    return translate_properties(kind, properties)
 
 
 def record_format(text: str) -> tuple[Part, ...] | str:

@@ -1,6 +1,6 @@
 """Formats such as `%k %v\\n`: how records are printed, and how they are read. kcat and rpk have the same ones.
 
-This file reads the format itself. `printing.py` prints records by it, and `scanning.py` finds them in a stream.
+This file reads the format itself. `printer.py` prints records by it, and `scanner.py` finds them in a stream.
 """
 
 from __future__ import annotations
@@ -72,13 +72,13 @@ _IN_HEADERS: Final = {Item.KEY, Item.VALUE, Item.KEY_SIZE, Item.VALUE_SIZE}
 
 def parse_template(text: str) -> tuple[Part, ...]:
     """Reads a format. Raises TemplateError."""
-    parts = tuple(_joined(_parts(text)))
+    parts = tuple(_join_literals(_parts(text)))
     if not parts:
         raise TemplateError("the format is empty")
     return parts
 
 
-def unescaped(text: str) -> bytes:
+def unescape(text: str) -> bytes:
     """Returns a text in which `\\n`, `\\t`, `\\x00` and the like stand for bytes, as separators are given."""
     return b"".join(part.text if isinstance(part, Text) else b"" for part in _parts(text.replace("%", "%%")))
 
@@ -107,7 +107,7 @@ def _parts(text: str) -> Iterator[Part]:
                 continue
             inside = None
             if text[at : at + 1] == "{":
-                end = _closing(text, at)
+                end = _find_closing_brace(text, at)
                 inside = text[at + 1 : end]
                 at = end + 1
             yield _headers(inside) if letter == "h" else _field(letter, inside)
@@ -115,7 +115,7 @@ def _parts(text: str) -> Iterator[Part]:
             yield Text(character.encode(errors="surrogateescape"))
 
 
-def _joined(parts: Iterator[Part]) -> Iterator[Part]:
+def _join_literals(parts: Iterator[Part]) -> Iterator[Part]:
     """Makes one of literals that follow one another."""
     pending = b""
     for part in parts:
@@ -130,7 +130,7 @@ def _joined(parts: Iterator[Part]) -> Iterator[Part]:
         yield Text(pending)
 
 
-def _closing(text: str, at: int) -> int:
+def _find_closing_brace(text: str, at: int) -> int:
     """Returns where the brace is closed that is opened at `at`."""
     depth = 0
     for index in range(at, len(text)):

@@ -23,7 +23,7 @@ _CONTAINER: Final = b"Obj\x01"
 def read_schema(file: str, schema_type: str | None = None) -> Definition:
     """The language is `schema_type`, else it follows from the text, else from the ending. Raises ClientError."""
     text = _text_of(file)
-    printed = _printed(text)
+    printed = _unwrap_schema(text)
     if printed is not None:
         return msgspec.structs.replace(printed, schema_type=schema_type or printed.schema_type)
     of_name = next((language for ending, language in _ENDINGS.items() if file.lower().endswith(ending)), None)
@@ -56,7 +56,7 @@ def _text_of(file: str) -> str:
     return text
 
 
-def _printed(text: str) -> Definition | None:
+def _unwrap_schema(text: str) -> Definition | None:
     """Returns the schema in `{"schema": "..."}`. No schema has that field without `type` or a keyword beside it."""
     try:
         return None if language_of(text) else msgspec.json.decode(text, type=Definition)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from commands.schemas.finding import add_registry
+from commands.schemas.locator import add_registry
 
 
 def add_type(parser: argparse._ActionsContainer) -> None:

@@ -24,13 +24,13 @@ def pressed_keys() -> Iterator[Callable[[float], str]]:
     import tty
 
     descriptor = sys.stdin.fileno()
-    with restored(descriptor):
+    with preserve_terminal_mode(descriptor):
         tty.setcbreak(descriptor)
         yield lambda seconds: _key(descriptor, seconds)
 
 
 @contextmanager
-def restored(terminal: int) -> Iterator[None]:
+def preserve_terminal_mode(terminal: int) -> Iterator[None]:
     """Leaves a terminal in the mode in which it was."""
     import termios
 

@@ -10,7 +10,7 @@ from client.escaping import escape
 from client.listing import some_of
 
 
-class Unconfirmed(ClientError):
+class NotConfirmedError(ClientError):
     """Nobody agreed, and so nothing was done."""
 
 
@@ -21,10 +21,10 @@ def confirm(question: str, is_agreed: bool) -> None:
     if is_agreed:
         return
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise Unconfirmed(f"{escape(question)} Without a terminal, agree by --yes. Nothing was done.")
+        raise NotConfirmedError(f"{escape(question)} Without a terminal, agree by --yes. Nothing was done.")
     print(f"{escape(question)} [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise Unconfirmed("Nothing was done.")
+        raise NotConfirmedError("Nothing was done.")
 
 
 def describe_names(names: Sequence[str], kind: str) -> str:

@@ -21,7 +21,7 @@ NOTHING: Final = "-"
 """What a table shows for a value that is not there."""
 
 
-class Shape(Enum):
+class OutputMode(Enum):
     """The form in which a command answers."""
 
     TABLE = "table"
@@ -34,7 +34,7 @@ class Template(NamedTuple):
     text: str
 
 
-Form: TypeAlias = "Shape | Template"
+OutputFormat: TypeAlias = "OutputMode | Template"
 
 
 def cell_text(value: object) -> str:
@@ -74,16 +74,16 @@ class Column(NamedTuple):
         return NOTHING if value is None else self.text(value)
 
 
-def shape_of(wanted: str | None) -> Shape:
+def output_mode(wanted: str | None) -> OutputMode:
     """Returns the form that was asked for, or else what suits the standard output."""
     if wanted is not None:
-        return Shape(wanted)
-    return Shape.TABLE if sys.stdout.isatty() else Shape.JSON
+        return OutputMode(wanted)
+    return OutputMode.TABLE if sys.stdout.isatty() else OutputMode.JSON
 
 
-def show(rows: Iterable[Row], columns: Sequence[Column], form: Form) -> None:
+def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> None:
     """Prints the rows. JSON lines leave as the rows come; a table is printed once all are there."""
-    if form is Shape.TABLE:
+    if form is OutputMode.TABLE:
         cells = _cells(rows, columns)
         # Where nothing was done, standard error has said why, and an empty table would only hide it.
         if cells or all(column.key != "result" for column in columns):
@@ -92,14 +92,14 @@ def show(rows: Iterable[Row], columns: Sequence[Column], form: Form) -> None:
         _print_lines(rows, form)
 
 
-def show_things(
-    things: Iterable[Row], facts: Sequence[Column], lists: Mapping[str, Sequence[Column]], form: Form
+def show_details(
+    things: Iterable[Row], facts: Sequence[Column], lists: Mapping[str, Sequence[Column]], form: OutputFormat
 ) -> None:
     """Prints things that have lists of rows in them, such as a topic with its partitions.
 
     JSON has one object a thing, with its lists. On a terminal the facts stand below each other, and under them each
     list that is not empty as a table; `lists` has its columns by its key."""
-    if form is not Shape.TABLE:
+    if form is not OutputMode.TABLE:
         _print_lines(things, form)
         return
     printer = _printer()
@@ -117,12 +117,12 @@ def show_things(
                 printer.print(columns, _cells(rows, columns))
 
 
-def _print_lines(rows: Iterable[Row], form: Form) -> None:
+def _print_lines(rows: Iterable[Row], form: OutputFormat) -> None:
     for row in rows:
-        print(filled(form.text, row) if isinstance(form, Template) else json.dumps(row, default=str))
+        print(fill_template(form.text, row) if isinstance(form, Template) else json.dumps(row, default=str))
 
 
-def filled(template: str, row: Row) -> str:
+def fill_template(template: str, row: Row) -> str:
     """Returns the template with the values of a row; \\t and \\n are a tab and a new line. A key that the row has not
     stays as it is, so that one sees the mistake."""
 

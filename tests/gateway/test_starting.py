@@ -21,8 +21,8 @@ import pytest
 
 from barnabas.testing import Broker, Cluster
 from client.errors import ClientError
-from commands.clusters.main import parser_of
-from commands.schemas import finding
+from commands.clusters.main import build_parser
+from commands.schemas import locator
 from tests.support.cluster import COMBINED, running_cluster
 from tests.support.image import image_script
 from tests.support.node import ROOT, running_node
@@ -109,14 +109,14 @@ def test_commands_serve_any_cluster() -> None:
 
 def test_a_command_takes_no_registry_of_another_cluster_for_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     with Broker() as own, Broker() as other:
-        monkeypatch.setattr(finding, "usual_url", lambda bootstrap: own.schema_registry_url)
-        parser = parser_of("schema")
-        with finding.registry_of(parser.parse_args(["list", "-b", own.bootstrap_servers])) as registry:
+        monkeypatch.setattr(locator, "usual_url", lambda bootstrap: own.schema_registry_url)
+        parser = build_parser("schema")
+        with locator.registry_of(parser.parse_args(["list", "-b", own.bootstrap_servers])) as registry:
             assert registry.subjects() == []
         with pytest.raises(ClientError, match="is that of another cluster"):
-            finding.registry_of(parser.parse_args(["list", "-b", other.bootstrap_servers]))
+            locator.registry_of(parser.parse_args(["list", "-b", other.bootstrap_servers]))
         named = parser.parse_args(["list", "-b", own.bootstrap_servers, "--schema-registry", own.rest_proxy_url])
-        with pytest.raises(ClientError, match="may be no Schema Registry"), finding.asking(named) as registry:
+        with pytest.raises(ClientError, match="may be no Schema Registry"), locator.open_registry(named) as registry:
             registry.subjects()
 
 

@@ -12,9 +12,9 @@ import pytest
 
 from client.schemas.registry import Definition, Registry
 from client.schemas.wire import framed
-from commands.clusters.main import main, parser_of
+from commands.clusters.main import build_parser, main
 from commands.clusters.names import names_of
-from commands.schemas.finding import VARIABLE
+from commands.schemas.locator import VARIABLE
 from tests.rest.languages import AVRO, FIELDS, JSON, LANGUAGES, ORDER, PROTOBUF, Language
 from tests.rest.proxy import Proxy, b64, proxy_here
 from tests.support.kafka_commands import Done, command
@@ -219,5 +219,5 @@ def test_references_and_completion(schema: Schema, proxy: Proxy, unique: Unique,
     refused = schema("delete", order, copy, "-y")
     assert (refused.code, f"{order}: " in refused.errors, json.loads(refused.out)["subject"]) == (1, True, copy)
     assert f"Delete version 1 of '{cart}'" in refused.errors
-    options = parser_of("schema").parse_args(["list", "--schema-registry", proxy.registry_url])
+    options = build_parser("schema").parse_args(["list", "--schema-registry", proxy.registry_url])
     assert wait_until(lambda: {order, cart} <= {*names_of("subject", options)})

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from fsck.checking.directory import check_directories
-from fsck.checking.findings import Finding, Findings, Kind
-from fsck.checking.reading import DiskReader
-from fsck.metadata_checking import check_metadata_log
+from fsck.checks.directory import check_directories
+from fsck.checks.disk_reader import DiskReader
+from fsck.checks.findings import Finding, FindingKind, Findings
+from fsck.metadata_check import check_metadata_log
 from storage.files import ReadableFiles
 
 
@@ -20,7 +20,7 @@ def findings_in(files: ReadableFiles, paths: Sequence[str]) -> list[Finding]:
 
 
 def damage_in(files: ReadableFiles, paths: Sequence[str]) -> list[Finding]:
-    return [each for each in findings_in(files, paths) if each.kind is Kind.DAMAGE]
+    return [each for each in findings_in(files, paths) if each.kind is FindingKind.DAMAGE]
 
 
 def assert_sound(*paths: Path) -> None:

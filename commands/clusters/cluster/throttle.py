@@ -29,7 +29,7 @@ from protocol.throttled_replicas import (
 Copies = Mapping[TopicPartition, tuple[Collection[int], Collection[int]]]
 """The brokers that have each partition, and those that get it."""
 
-HEARD_S: Final = 1.0
+PROPAGATION_S: Final = 1.0
 """By then every broker has heard of a throttle that a controller has taken away."""
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
@@ -87,10 +87,10 @@ def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> li
 
     `moving` are the partitions that still move, and `ended` those that no longer do, as far as the caller knows."""
     there = client.retry(client.view).nodes.keys()
-    topics, brokers = _over(client, moving, ended)
+    topics, brokers = _unneeded_throttles(client, moving, ended)
     if not brokers <= there:
-        time.sleep(HEARD_S)
-        topics, brokers = _over(client, moving, ended)
+        time.sleep(PROPAGATION_S)
+        topics, brokers = _unneeded_throttles(client, moving, ended)
     for broker in sorted(brokers & there):
         alter_configs(client, Resource(BROKER, str(broker)), {}, RATES)
     for topic in topics:  # Last, as the lists tell which brokers have a rate.
@@ -98,7 +98,9 @@ def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> li
     return sorted(brokers - there)
 
 
-def _over(client: Client, moving: Collection[TopicPartition], ended: Copies) -> tuple[list[str], set[int]]:
+def _unneeded_throttles(
+    client: Client, moving: Collection[TopicPartition], ended: Copies
+) -> tuple[list[str], set[int]]:
     """Returns the topics and the brokers whose throttles nobody needs any more."""
     busy = {partition.topic for partition in moving}
     topics: list[str] = []

@@ -6,7 +6,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from client.errors import ClientError
 from commands.kafka.library_settings import is_of_java
-from commands.kafka.librdkafka import translated
+from commands.kafka.librdkafka import translate_properties
 from tests.support.kafka_tools import run_java
 
 BASE = {
@@ -26,7 +26,7 @@ def refusal(kind: str, key: str, value: str) -> str:
     try:
         if not is_of_java(kind, key):
             return "it is not known"
-        settings = translated(kind, properties)
+        settings = translate_properties(kind, properties)
         if kind == "producer":
             Producer(settings)
         else:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from fsck.checking.findings import Kind
-from fsck.repairing.directory import CHECKPOINTS
+from fsck.checks.findings import FindingKind
+from fsck.repairs.directory import CHECKPOINTS
 from protocol.ids import TopicPartition, Uuid
 from storage.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -24,11 +24,11 @@ from tests.support.librdkafka import produce, read_topics
 from tests.support.memory_files import MemoryFiles
 from tests.support.small_node import METADATA, write_metadata
 from tests.unit.commands.node.damaged_nodes import check, mend, planned
-from tests.unit.fsck.checking.test_damage import CASES, UNCLEAN_CASES
-from tests.unit.fsck.checking.test_directories import OTHER, copy
-from tests.unit.fsck.checking.written import DATA, ORDERS, Found
-from tests.unit.fsck.repairing.repaired import crashed, records_in, repair, stopped
-from tests.unit.fsck.repairing.test_repairs import ALONE, FILES
+from tests.unit.fsck.checks.test_damage import CASES, UNCLEAN_CASES
+from tests.unit.fsck.checks.test_directories import OTHER, copy
+from tests.unit.fsck.checks.written import DATA, ORDERS, Found
+from tests.unit.fsck.repairs.repaired import crashed, records_in, repair, stopped
+from tests.unit.fsck.repairs.test_repairs import ALONE, FILES
 from tests.unit.fsck.test_command import copy_to
 from tests.unit.storage.logs import NOW
 
@@ -44,7 +44,7 @@ def mended_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
     expected: Offsets = {}
     cases = [(*case, stopped()) for case in CASES if "-0" in case.found.path]
     cases += [(*case, crashed()) for case in UNCLEAN_CASES]
-    cases += [(name, damage, Found(Kind.DAMAGE, str(ORDERS)), stopped()) for name, damage, _ in FILES]
+    cases += [(name, damage, Found(FindingKind.DAMAGE, str(ORDERS)), stopped()) for name, damage, _ in FILES]
     for number, (title, damage, where, files) in enumerate(cases):
         damage(files)
         repair(files, cluster=ALONE)

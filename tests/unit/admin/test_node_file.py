@@ -8,7 +8,7 @@ import pytest
 
 from client.credentials.jaas import PLAIN, SCRAM, parse_property
 from client.errors import ClientError
-from commands.kafka.connecting import client_properties, node_file
+from commands.kafka.connection import client_properties, node_file
 
 NODE = f"""\
 process.roles=broker,controller

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from client.advice import advising_for, command
-from commands.clusters.main import parsed, parser_of
+from commands.clusters.main import build_parser, parse_options
 
 
 def test_a_command_goes_to_the_same_cluster_with_the_same_login() -> None:
@@ -26,6 +26,6 @@ def test_every_name_comes_through_a_shell(name: str) -> None:
     words = subprocess.run(["bash", "-c", f"printf '%s\\0' {line}"], capture_output=True, check=True).stdout
     barnabas, explain, *rest = words.decode().split("\0")[:-1]
     assert (barnabas, explain) == ("barnabas", "explain")
-    options = parsed(parser_of(explain), rest)
+    options = parse_options(build_parser(explain), rest)
     reached = (options.name, options.bootstrap_server, options.command_config)
     assert reached == (name, "kafka-1:9092", "client.properties")

@@ -10,10 +10,10 @@ import pytest
 
 from client.errors import ClientError
 from client.schemas.registry import Definition, Verdict
-from commands.clusters.main import parser_of
+from commands.clusters.main import build_parser
 from commands.clusters.schema import LEVELS
 from commands.schemas.files import read_schema
-from commands.schemas.finding import VARIABLE, registry_of, usual_url
+from commands.schemas.locator import VARIABLE, registry_of, usual_url
 from commands.schemas.subjects import reasons_of
 from schemas.levels import Level
 
@@ -77,7 +77,7 @@ def test_the_option_wins_over_the_variable_and_that_over_the_file(
 ) -> None:
     def url(*words: str) -> str:
         return registry_of(
-            parser_of("schema").parse_args(["list", "--command-config", str(tmp_path / "c"), *words])
+            build_parser("schema").parse_args(["list", "--command-config", str(tmp_path / "c"), *words])
         ).url
 
     (tmp_path / "c").write_text("schema.registry.url = http://127.0.0.1:1/\n")

@@ -10,8 +10,8 @@ import confluent_kafka
 import pytest
 import trustme
 
-from commands.kafka.java_trust import trusting_as_java
-from commands.kafka.librdkafka import translated
+from commands.kafka.java_trust import java_trust_settings
+from commands.kafka.librdkafka import translate_properties
 from tests.support.needs import needs
 
 ROOT = trustme.CA()
@@ -28,7 +28,7 @@ OWN, OTHER = text(BROKER.cert_chain_pems[0]), text(ELSEWHERE.cert_chain_pems[0])
 
 def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
     """Whether a producer ends the handshake with a server that shows a certificate."""
-    needs(bool(trusting_as_java(confluent_kafka, [])), "the compiled helper: tools/build_native.py")
+    needs(bool(java_trust_settings(confluent_kafka, [])), "the compiled helper: tools/build_native.py")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     shown.configure_cert(context)
     with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as threads:
@@ -50,7 +50,9 @@ def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
             "ssl.truststore.certificates": trusted,
             **more,
         }
-        producer = confluent_kafka.Producer({**translated("producer", properties), "error_cb": lambda error: None})
+        producer = confluent_kafka.Producer(
+            {**translate_properties("producer", properties), "error_cb": lambda error: None}
+        )
         found = served.result(60)
         del producer
         return found

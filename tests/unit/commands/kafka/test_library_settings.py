@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from client.errors import ClientError
-from commands.kafka.librdkafka import translated
+from commands.kafka.librdkafka import translate_properties
 
 INT_MAX = 2**31 - 1
 LONG_MAX = 2**63 - 1
@@ -49,7 +49,7 @@ LONG_MAX = 2**63 - 1
     ],
 )
 def test_each_number_is_the_nearest_that_means_the_same(kind: str, given: str, wanted: str) -> None:
-    settings = translated(kind, {"bootstrap.servers": "127.0.0.1:1", "group.id": "g"} | pairs(given))
+    settings = translate_properties(kind, {"bootstrap.servers": "127.0.0.1:1", "group.id": "g"} | pairs(given))
     assert {key: str(settings[key]) for key in pairs(wanted)} == pairs(wanted)
     if kind == "producer":
         Producer(settings)
@@ -76,7 +76,7 @@ def test_each_number_is_the_nearest_that_means_the_same(kind: str, given: str, w
 )
 def test_what_java_refuses_or_would_do_otherwise_is_refused(kind: str, given: str, told: str) -> None:
     with pytest.raises(ClientError, match=told.replace("(", r"\(")):
-        translated(kind, {"bootstrap.servers": "127.0.0.1:1", **pairs(given)})
+        translate_properties(kind, {"bootstrap.servers": "127.0.0.1:1", **pairs(given)})
 
 
 def pairs(text: str) -> dict[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from commands.kafka.main import given, main
+from commands.kafka.main import find_option_value, main
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ def test_an_unknown_command_is_told(capsys: pytest.CaptureFixture[str], name: st
 
 def test_messages_can_name_the_same_cluster() -> None:
     line = ["--list", "--bootstrap-server", "kafka:9092", "--command-config=client.properties"]
-    assert given(line, ["broker-list", "bootstrap-server"]) == "kafka:9092"
-    assert given(line, ["command-config"]) == "client.properties"
-    assert given(line, ["producer.config"]) is None
-    assert given([], ["command-config"]) is None, "a command alone"
+    assert find_option_value(line, ["broker-list", "bootstrap-server"]) == "kafka:9092"
+    assert find_option_value(line, ["command-config"]) == "client.properties"
+    assert find_option_value(line, ["producer.config"]) is None
+    assert find_option_value([], ["command-config"]) is None, "a command alone"

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from commands.kafka.options import Option, Options, Takes, UsageError
+from commands.kafka.options import Option, Options, UsageError, ValueMode
 
 OPTIONS = Options(
     "kafka-example",
     "It is an example.",
     (
         Option("list", "a flag"),
-        Option("topic", "a text", Takes.TEXT),
-        Option("partitions", "a number", Takes.NUMBER),
-        Option("state", "perhaps a text", Takes.PERHAPS),
+        Option("topic", "a text", ValueMode.TEXT),
+        Option("partitions", "a number", ValueMode.NUMBER),
+        Option("state", "perhaps a text", ValueMode.PERHAPS),
     ),
     later="formatter-config",
 )

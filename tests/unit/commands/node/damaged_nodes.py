@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import itertools
 
-from commands.fsck.planning import plan_node
-from fsck.checking.directory import check_directories
-from fsck.checking.findings import Finding, Findings, Kind
-from fsck.metadata_checking import check_metadata_log
-from fsck.repairing.archive import Archive
-from fsck.repairing.directory import Plan, run_repair
+from commands.fsck.node_plan import plan_node
+from fsck.checks.directory import check_directories
+from fsck.checks.findings import Finding, FindingKind, Findings
+from fsck.metadata_check import check_metadata_log
+from fsck.repairs.archive import Archive
+from fsck.repairs.directory import Plan, run_repair
 from protocol.ids import Uuid
 from storage.checkpoints import encode_partition_metadata
 from tests.support.memory_files import MemoryFiles
 from tests.support.small_node import write_metadata
-from tests.unit.fsck.checking.written import DATA, TOPIC, written_cleanly
+from tests.unit.fsck.checks.written import DATA, TOPIC, written_cleanly
 from tests.unit.storage.logs import NOW
 
 PLAIN_ID = Uuid(bytes(range(100, 116)))
@@ -31,7 +31,7 @@ def sound_node(**options: object) -> MemoryFiles:
 def check(files: MemoryFiles, *paths: str) -> list[Finding]:
     found: list[Finding] = []
     check_directories(files, paths or (DATA,), Findings(found.append), check_metadata_log=check_metadata_log)
-    return [each for each in found if each.kind is not Kind.NOTE]
+    return [each for each in found if each.kind is not FindingKind.NOTE]
 
 
 def planned(files: MemoryFiles, *paths: str, is_only_replica: bool = False) -> Plan:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from client.exits import FAILED, OK, UNUSABLE
-from commands.fsck import access
+from commands.fsck import permissions
 from storage.checkpoints import LOCK
 from storage.files import DiskFiles
 from tests.unit.commands.node.damaged_nodes import sound_node
@@ -123,7 +123,7 @@ def test_files_that_the_owner_cannot_use(data: Path, capsys: Output, wrong: Wron
     assert fsck(data) == FAILED
     assert f"damage: {data}/{wrong.path}: user {os.stat(data).st_uid}, the owner of" in capsys.readouterr().out
     assert fsck("--repair", data) == OK
-    assert not list(access.find_wrong(str(data)))
+    assert not list(permissions.find_permission_problems(str(data)))
     assert fsck(data) == OK
 
 

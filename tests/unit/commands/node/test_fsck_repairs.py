@@ -10,7 +10,7 @@ import pytest
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
 from broker.metadata.raft_log import KafkaMetadataLog, MetadataLogConfig
-from fsck.checking.findings import Kind
+from fsck.checks.findings import FindingKind
 from fsck.metadata_salvage import SalvagedMetadata
 from protocol.ids import Uuid
 from protocol.records.batch import iter_batches
@@ -32,9 +32,9 @@ from tests.released.test_directories import KEPT
 from tests.support.memory_files import Crash, MemoryFiles
 from tests.support.small_node import CLUSTER_ID, METADATA, directory_id, write_metadata
 from tests.unit.commands.node.damaged_nodes import PLAIN_ID, TOPICS, check, mend, planned, sound_node
-from tests.unit.fsck.checking.test_directories import copy
-from tests.unit.fsck.checking.written import DATA, ORDERS, PLAIN, open_directories, written_cleanly
-from tests.unit.fsck.repairing.repaired import records_in, settled
+from tests.unit.fsck.checks.test_directories import copy
+from tests.unit.fsck.checks.written import DATA, ORDERS, PLAIN, open_directories, written_cleanly
+from tests.unit.fsck.repairs.repaired import records_in, settled
 from tests.unit.storage.logs import NOW
 
 FIRST, BEHIND = (f"{METADATA}/{offset:020d}.log" for offset in (0, 6))
@@ -222,7 +222,7 @@ def test_a_folder_that_is_gone_is_missed_and_made_anew_behind_its_records(is_cle
     end = decode_offsets(files.read_bytes(f"{DATA}/{RECOVERY_POINT_CHECKPOINT}"))[PLAIN]
     lose_folder(files, is_clean=is_clean)
     (found,) = check(files)
-    assert found.kind is Kind.DAMAGE and "the folder of plain-0 is missing" in found.problem
+    assert found.kind is FindingKind.DAMAGE and "the folder of plain-0 is missing" in found.problem
     made = planned(files)
     assert not made.left
     assert [str(lost) for step in made.steps for lost in step.lost] == [f"plain-0: offsets 0 to {end - 1}"]

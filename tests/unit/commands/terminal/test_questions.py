@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from commands.terminal.questions import Unconfirmed, confirm
+from commands.terminal.questions import NotConfirmedError, confirm
 
 
 class Terminal(io.StringIO):
@@ -19,7 +19,7 @@ def test_nobody_is_asked_who_has_agreed_already(capsys: pytest.CaptureFixture[st
 
 
 def test_where_nobody_can_be_asked_nothing_is_done() -> None:
-    with pytest.raises(Unconfirmed, match="agree by --yes"):
+    with pytest.raises(NotConfirmedError, match="agree by --yes"):
         confirm("Delete it?", is_agreed=False)
 
 
@@ -32,6 +32,6 @@ def test_only_a_yes_is_a_yes(monkeypatch: pytest.MonkeyPatch, answer: str, is_ag
     if is_agreed:
         confirm("Delete it?", is_agreed=False)
     else:
-        with pytest.raises(Unconfirmed):
+        with pytest.raises(NotConfirmedError):
             confirm("Delete it?", is_agreed=False)
     assert asked.getvalue() == "Delete it? [y/N] "

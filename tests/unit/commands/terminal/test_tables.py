@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from commands.terminal.rows import Column, Shape, show, show_things
+from commands.terminal.rows import Column, OutputMode, show, show_details
 from commands.terminal.tables import Printer
 from tests.support.work import calls_of
 
@@ -75,12 +75,16 @@ COLUMNS = (Column("topic"), Column("partitions", is_number=True))
 
 
 def print_rows(count: int) -> None:
-    show([{"topic": f"orders-of-customer-{index:09}", "partitions": 3} for index in range(count)], COLUMNS, Shape.TABLE)
+    show(
+        [{"topic": f"orders-of-customer-{index:09}", "partitions": 3} for index in range(count)],
+        COLUMNS,
+        OutputMode.TABLE,
+    )
 
 
 def print_things(count: int) -> None:
     things = [{"topic": f"t{index}", "rows": [{"topic": "a" * 40, "partitions": 1}]} for index in range(count)]
-    show_things(things, COLUMNS[:1], {"rows": COLUMNS}, Shape.TABLE)
+    show_details(things, COLUMNS[:1], {"rows": COLUMNS}, OutputMode.TABLE)
 
 
 @pytest.mark.parametrize("width", [30, 200])

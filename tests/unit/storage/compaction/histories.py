@@ -15,8 +15,8 @@ from functools import partial
 from itertools import count
 from typing import Final, NamedTuple, TypeAlias
 
-from fsck.checking.findings import Finding, Findings
-from fsck.checking.log import LogCheck, LogState
+from fsck.checks.findings import Finding, Findings
+from fsck.checks.log import LogCheck, LogState
 from protocol.records.batch import RecordBatch
 from protocol.records.builder import build_batch, build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker, decode_end_transaction_marker

@@ -1,0 +1,85 @@
+"""Whether the user whose log directory it is may read and write all that is in it.
+
+Whoever once started the node as another user, often as root, has left files that the right one cannot open. A repair by
+root does the same, and so it looks here at its end, too.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import stat
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
+from fsck.checks.findings import Finding, FindingKind
+from fsck.repairs.archive import PREFIX
+from fsck.repairs.directory import CHECKPOINTS
+from storage.checkpoints import CLEAN_SHUTDOWN, LOCK, META_PROPERTIES
+from storage.directory_names import parse_name
+
+_KNOWN: Final = frozenset({*CHECKPOINTS, META_PROPERTIES, CLEAN_SHUTDOWN, LOCK, BOOTSTRAP_CHECKPOINT})
+"""Whatever else lies beside the logs is somebody's own."""
+
+
+class PermissionProblem(NamedTuple):
+    path: str
+    problem: str
+    is_owned: bool
+    """Whether the right user owns it, who then may set its mode."""
+    mode: int
+    """What it would have to be."""
+
+
+def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
+    """Yield what the owner of a log directory may not read and write in it. Root may do all."""
+    owner = os.stat(directory)
+    if owner.st_uid == 0:
+        return
+    yield from _look_at(directory, owner)
+    for entry in sorted(os.scandir(directory), key=lambda entry: entry.name):
+        if entry.is_symlink():
+            continue
+        if entry.is_file():
+            if entry.name in _KNOWN or entry.name.startswith(PREFIX):
+                yield from _look_at(entry.path, owner)
+        elif parse_name(entry.name) is not None:
+            yield from _look_at(entry.path, owner)
+            if os.access(entry.path, os.R_OK | os.X_OK):
+                for inner in sorted(os.scandir(entry.path), key=lambda entry: entry.name):
+                    if inner.is_file(follow_symlinks=False):
+                        yield from _look_at(inner.path, owner)
+
+
+def _look_at(path: str, owner: os.stat_result) -> Iterator[PermissionProblem]:
+    found = os.stat(path)
+    needed = 0o7 if stat.S_ISDIR(found.st_mode) else 0o6
+    is_owned = found.st_uid == owner.st_uid
+    shift = 6 if is_owned else 3 if found.st_gid == owner.st_gid else 0
+    if (found.st_mode >> shift) & needed != needed:
+        whose = "" if is_owned else f", as it belongs to user {found.st_uid}"
+        problem = f"user {owner.st_uid}, the owner of the log directory, may not read and write it{whose}"
+        yield PermissionProblem(path, problem, is_owned, stat.S_IMODE(found.st_mode) | needed << 6)
+
+
+def findings_in(directory: str) -> Iterator[Finding]:
+    for each in find_permission_problems(directory):
+        user = os.stat(directory)
+        whom = f"{user.st_uid}:{user.st_gid}"
+        quoted = shlex.quote(each.path)
+        remedy = f"`chmod u+rwX {quoted}`" if each.is_owned else f"`chown {whom} {quoted}`"
+        yield Finding(FindingKind.DAMAGE, each.path, each.problem, remedy)
+
+
+def repair_permissions(directory: str) -> int:
+    """Give what is in a log directory to its owner, and return how much was wrong. Raises PermissionError where only
+    root may do that."""
+    owner = os.stat(directory)
+    count = 0
+    for each in find_permission_problems(directory):
+        if not each.is_owned:
+            os.chown(each.path, owner.st_uid, owner.st_gid)
+        os.chmod(each.path, each.mode)
+        count += 1
+    return count

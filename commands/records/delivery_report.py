@@ -1,0 +1,54 @@
+"""Counts where records went, and tells of those that were not written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from client.advice import command
+from client.errors import with_remedy
+from commands.kafka.librdkafka import why_not_written
+from commands.terminal.rows import Column, Row
+from protocol.ids import TopicPartition
+
+COLUMNS: Final = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("records", is_number=True),
+    Column("first_offset", is_number=True),
+    Column("last_offset", is_number=True),
+)
+
+
+class DeliveryReport:
+    """What became of records, by partition."""
+
+    def __init__(self) -> None:
+        self.failed = 0
+        self.cause = ""
+        """Why the first of them was not written."""
+        self._written: dict[TopicPartition, tuple[int, int | None, int | None]] = {}
+
+    def count(self, error: Any, message: Any) -> None:
+        """Takes in what became of a record. It is a callback of the client library."""
+        if error is not None:
+            self.failed += 1
+            self.cause = self.cause or _cause(error, message)
+            return
+        where = TopicPartition(message.topic(), message.partition())
+        offset = message.offset()
+        at = offset if offset is not None and offset >= 0 else None  # With acks=0 nobody tells.
+        records, first, last = self._written.get(where, (0, at, at))
+        known = [each for each in (first, last, at) if each is not None]
+        self._written[where] = (records + 1, min(known, default=None), max(known, default=None))
+
+    def rows(self) -> Iterator[Row]:
+        for where in sorted(self._written):
+            records, first, last = self._written[where]
+            yield {**where._asdict(), "records": records, "first_offset": first, "last_offset": last}
+
+
+def _cause(error: Any, message: Any) -> str:
+    cause = with_remedy(why_not_written(error, message))
+    # The library keeps back why the broker refused the record each time.
+    return f"{cause}; `{command('doctor')}` looks for the cause" if error.code() == error._MSG_TIMED_OUT else cause

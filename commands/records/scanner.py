@@ -1,0 +1,326 @@
+"""Finds records in a stream by a format: the opposite of `printer.py`.
+
+A text goes to where the next literal of the format begins, or is as long as its size before it says. What is printed
+with sizes therefore comes back as it was, whatever is in it.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, Protocol, TypeAlias
+
+from admin.json_lines import parse_json_data, parse_json_line
+from admin.records import ProducerRecord
+from admin.times import timestamp_ms
+from client.errors import ClientError
+from client.escaping import escape
+from commands.records.template import (
+    INTEGER_FORMS,
+    ISO,
+    SIZE_OF,
+    TEXTS,
+    Field,
+    Headers,
+    Item,
+    Part,
+    TemplateError,
+    Text,
+)
+
+RECORD_BYTES_MAX: Final = 1 << 27
+"""No record can be as large by far; without the text that ends it, a whole disk would be read."""
+SHOWN_MAX: Final = 40
+_SIZES: Final = {text: size for size, text in SIZE_OF.items()}
+
+
+class Source(Protocol):
+    def until(self, end: bytes, size: int, /) -> bytes:
+        """The bytes to the next `end`, with it. There are fewer where the input ends, or `size` of them."""
+
+    def exactly(self, size: int, /) -> bytes:
+        """So many bytes, or fewer where the input ends."""
+
+
+class TruncatedInputError(ClientError):
+    """The input ends inside of a record."""
+
+
+class _PartialRecord:
+    """What has been read of a record, or of a header."""
+
+    def __init__(self) -> None:
+        self.texts: dict[Item, bytes | None] = {}
+        self.numbers: dict[Item, int] = {}
+        self.headers: list[tuple[str, bytes | None]] = []
+
+
+class _Input:
+    """The input, and whether anything was there since the current record began."""
+
+    def __init__(self, source: Source, *, is_begun: bool = False) -> None:
+        self._source = source
+        self.is_begun = is_begun
+
+    def text(self, end: bytes, *, is_last: bool) -> bytes:
+        """The text before `end`. Behind the last text of a format, the end of the input will do."""
+        data = self._source.until(end, RECORD_BYTES_MAX)
+        self.is_begun |= bool(data)
+        if data.endswith(end):
+            return data.removesuffix(end)
+        if len(data) == RECORD_BYTES_MAX:
+            raise ClientError(f"{_shown(end)} does not come in {RECORD_BYTES_MAX} bytes")
+        if is_last and data:
+            return data
+        raise TruncatedInputError(f"has no {_shown(end)}")
+
+    def everything(self) -> bytes:
+        data = self._source.exactly(RECORD_BYTES_MAX)
+        self.is_begun |= bool(data)
+        if len(data) == RECORD_BYTES_MAX:
+            raise ClientError(f"it is longer than {RECORD_BYTES_MAX} bytes")
+        if not self.is_begun:
+            raise TruncatedInputError
+        return data
+
+    def exactly(self, size: int) -> bytes:
+        if not 0 <= size <= RECORD_BYTES_MAX:
+            raise ClientError(f"{size} is no size of a text")
+        data = self._source.exactly(size) if size else b""
+        self.is_begun |= bool(data)
+        if len(data) < size:
+            raise TruncatedInputError
+        return data
+
+    def literal(self, text: bytes, *, is_last: bool) -> None:
+        data = self._source.exactly(len(text))
+        self.is_begun |= bool(data)
+        if data == text or (is_last and not data):
+            return
+        if text.startswith(data):
+            raise TruncatedInputError(f"has no {_shown(text)}")
+        raise ClientError(f"{_shown(data)} is where {_shown(text)} should be")
+
+
+class MemorySource:
+    """A text as an input."""
+
+    def __init__(self, text: bytes) -> None:
+        self._text = text
+        self._at = 0
+
+    def until(self, end: bytes, size: int, /) -> bytes:
+        found = self._text.find(end, self._at)
+        return self.exactly(size if found < 0 else min(size, found + len(end) - self._at))
+
+    def exactly(self, size: int, /) -> bytes:
+        taken = self._text[self._at : self._at + size]
+        self._at += len(taken)
+        return taken
+
+
+_Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
+
+
+def json_records(source: Source) -> Iterator[ProducerRecord]:
+    """Yields the records of lines of JSON. Empty lines are none."""
+    return _records(source, _json_record)
+
+
+def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
+    """Yields the records of an input that has a format.
+
+    Raises TemplateError for a format by which nobody could tell where a field ends."""
+    last = parts[-1]
+    if isinstance(last, Text) and not any(isinstance(part, Field) and _tells_size(part) for part in parts):
+        return _records(source, _within(last.text, _steps(parts[:-1])))
+    steps = _steps(parts)
+    return _records(source, lambda taken: _record(taken, steps))
+
+
+def check_scannable(parts: Sequence[Part]) -> None:
+    """Raises TemplateError for a format by which `records` could not read."""
+    _steps(parts)
+
+
+def _tells_size(field: Field) -> bool:
+    return field.form in INTEGER_FORMS or field.item in SIZE_OF or field.item is Item.HEADER_COUNT
+
+
+def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRecord]:
+    """Returns what reads records that end with a text and do not hold it, as lines do: none runs into the next one."""
+
+    def record(taken: _Input) -> ProducerRecord:
+        text = taken.text(end, is_last=True)
+        try:
+            return _record(_Input(MemorySource(text), is_begun=True), steps)
+        except TruncatedInputError as error:
+            raise ClientError(f"{_shown(text)} {error}") from None
+
+    return record
+
+
+def _record(taken: _Input, steps: Sequence[_Step]) -> ProducerRecord:
+    found = _PartialRecord()
+    for step in steps:
+        step(taken, found)
+    topic = found.texts.get(Item.TOPIC)
+    return ProducerRecord(
+        found.texts.get(Item.VALUE),
+        found.texts.get(Item.KEY),
+        found.headers,
+        None if topic is None else topic.decode(errors="replace"),
+        found.numbers.get(Item.PARTITION),
+        found.numbers.get(Item.TIMESTAMP),
+    )
+
+
+def _records(source: Source, record: Callable[[_Input], ProducerRecord | None]) -> Iterator[ProducerRecord]:
+    taken = _Input(source)
+    number = 0
+    while True:
+        number += 1
+        taken.is_begun = False
+        try:
+            draft = record(taken)
+        except TruncatedInputError:
+            if taken.is_begun:
+                raise TruncatedInputError(f"The input ends inside of record {number}") from None
+            return
+        except ClientError as error:
+            raise ClientError(f"Record {number}: {error}") from None
+        if draft is not None:
+            yield draft
+
+
+def _json_record(taken: _Input) -> ProducerRecord | None:
+    line = taken.text(b"\n", is_last=True)
+    return parse_json_line(line) if line.strip() else None
+
+
+def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:
+    """Returns how a record is read, or with `is_inside` a header."""
+    steps: list[_Step] = []
+    known: set[Item] = set()
+    index = 0
+    while index < len(parts):
+        part, following = parts[index], parts[index + 1] if index + 1 < len(parts) else None
+        end = following.text if isinstance(following, Text) else None
+        is_last = index + 2 >= len(parts) and not is_inside
+        is_bounded = True
+        match part:
+            case Text(text):
+                steps.append(_literal(text, is_last=index + 1 == len(parts) and not is_inside))
+            case Headers(inside) if inside is not None:
+                if Item.HEADER_COUNT not in known:
+                    raise TemplateError("%h{...} needs %H before it, the number of headers")
+                steps.append(_repeated(_steps(inside, is_inside=True)))
+            case Field(item, form) if form in INTEGER_FORMS:
+                known.add(item)
+                steps.append(_binary(item, form))
+            case Field(item, "") if _SIZES.get(item) in known:
+                steps.append(_sized(item))
+            case Field() | Headers():
+                is_bounded = False
+                if end is None and (following is not None or is_inside):
+                    raise TemplateError("its end is not known: put some text behind it, or its size before it")
+                if isinstance(part, Field):
+                    known.add(part.item)
+                steps.append(_bounded(part, end, is_last=is_last))
+        index += 1 if is_bounded or end is None else 2
+    return steps
+
+
+def _literal(text: bytes, *, is_last: bool) -> _Step:
+    return lambda taken, found: taken.literal(text, is_last=is_last)
+
+
+def _repeated(steps: Sequence[_Step]) -> _Step:
+    def step(taken: _Input, found: _PartialRecord) -> None:
+        for _ in range(found.numbers[Item.HEADER_COUNT]):
+            header = _PartialRecord()
+            for each in steps:
+                each(taken, header)
+            name = header.texts.get(Item.KEY) or b""
+            found.headers.append((name.decode(errors="replace"), header.texts.get(Item.VALUE)))
+
+    return step
+
+
+def _binary(item: Item, form: str) -> _Step:
+    order, size = INTEGER_FORMS[form]
+
+    def step(taken: _Input, found: _PartialRecord) -> None:
+        number = int.from_bytes(taken.exactly(size), order)
+        found.numbers[item] = -1 if number == (1 << size * 8) - 1 else number
+
+    return step
+
+
+def _sized(item: Item) -> _Step:
+    size_item = _SIZES[item]
+
+    def step(taken: _Input, found: _PartialRecord) -> None:
+        size = found.numbers[size_item]
+        found.texts[item] = None if size == -1 else taken.exactly(size)
+
+    return step
+
+
+def _bounded(part: Field | Headers, end: bytes | None, *, is_last: bool) -> _Step:
+    """Reads to a literal, or to the end of the input where there is none."""
+
+    def text_of(taken: _Input) -> bytes:
+        return taken.everything() if end is None else taken.text(end, is_last=is_last)
+
+    if isinstance(part, Headers):
+        return lambda taken, found: found.headers.extend(_pairs(text_of(taken)))
+    item, form = part
+    size_item = _SIZES.get(item)
+
+    def read_text(taken: _Input, found: _PartialRecord) -> None:
+        text = text_of(taken)
+        is_null = size_item is not None and found.numbers.get(size_item) == -1
+        found.texts[item] = None if is_null else _text(text, form) if form else text
+
+    def read_number(taken: _Input, found: _PartialRecord) -> None:
+        found.numbers[item] = _number(text_of(taken), form)
+
+    return read_text if item in TEXTS else read_number
+
+
+def _pairs(text: bytes) -> Iterator[tuple[str, bytes | None]]:
+    for pair in text.split(b",") if text else []:
+        name, found, value = pair.partition(b"=")
+        if not found:
+            raise ClientError(f"{_shown(pair)} is no header: it must be NAME=VALUE")
+        yield name.decode(errors="replace"), value
+
+
+def _text(text: bytes, form: str) -> bytes | None:
+    try:
+        match form:
+            case "hex":
+                return binascii.unhexlify(text)
+            case "base64":
+                return base64.b64decode(text, validate=True)
+            case "json":
+                return parse_json_data(text)
+    except binascii.Error as error:
+        raise ClientError(f"{_shown(text)} is no {form}: {error}") from None
+    return text
+
+
+def _number(text: bytes, form: str) -> int:
+    if form == ISO:
+        return timestamp_ms(text.decode(errors="replace"))
+    try:
+        return int(text)
+    except ValueError:
+        raise ClientError(f"{_shown(text)} is no number") from None
+
+
+def _shown(text: bytes) -> str:
+    cut = text[:SHOWN_MAX].decode(errors="backslashreplace")
+    return f"'{escape(cut)}{'...' if len(text) > SHOWN_MAX else ''}'"

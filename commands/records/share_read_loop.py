@@ -1,0 +1,126 @@
+"""Reads records as a member of a share group. A record is acknowledged only once it is written out."""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_left, bisect_right
+from collections import deque
+from collections.abc import Collection, Iterator
+from copy import copy
+from typing import Any, Final, NamedTuple
+
+from admin.columns import FetchedRecords, Records
+from admin.offsets import OffsetSpec, resolve_offsets
+from client.any_group import find_group, set_positions
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.fetched import Fetched, batches_of
+from client.groups import SHARE
+from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
+from commands.kafka.librdkafka import warn
+from commands.records.printer import Print
+from commands.records.read_loop import ReadLoop
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import TopicPartition
+
+RECORDS_MAX: Final = 500
+"""So many are locked at a time, as with Java's max.poll.records."""
+DRAINED_S: Final = 2.0
+"""A queue counts as empty once its leaders have had no record for so long. A leader that is still loading the state of
+a partition answers as if it had none."""
+
+
+class QueueOptions(NamedTuple):
+    group: str
+    topics: Collection[str]
+    outcome: Acknowledgement = Acknowledgement.ACCEPT
+    """For the records that were written out."""
+    ends_when_drained: bool = False
+    rejects_unprintable: bool = False
+    """Whether a record that cannot be printed is set aside. Otherwise it ends the reading."""
+
+
+class ShareReadLoop(ReadLoop):
+    def __init__(
+        self,
+        client: Client,
+        queue: QueueOptions,
+        print_records: Print,
+        maximum: int | None,
+        timeout_s: float | None = None,
+    ) -> None:
+        self._queue = queue
+        self._print_records = print_records
+        self._found: deque[Records] = deque()
+        self._due: dict[TopicPartition, dict[int, Acknowledgement]] = {}
+        """The outcomes that the leaders hear after the next write."""
+        self._empty_since_s: float | None = None
+        super().__init__({"group.id": queue.group}, maximum, timeout_s, client)
+
+    def _open(self, settings: dict[str, Any], client: Client | None) -> None:
+        assert client is not None
+        self._consumer = ShareConsumer(client, self._queue.group, self._queue.topics, warn)
+        self._poll = self._next
+
+    def _next(self, timeout_s: float) -> Records | None:
+        """`ReadLoop` writes out before it waits. So only a call that may wait acquires more records."""
+        if not self._found and timeout_s:
+            left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
+            for acquired in self._consumer.poll(timeout_s, min(left, RECORDS_MAX)):
+                self._found.extend(self._records_in(acquired))
+            is_empty = self._consumer.is_reading
+            self._empty_since_s = (self._empty_since_s or time.monotonic()) if is_empty else None
+        return self._found.popleft() if self._found else None
+
+    def _records_in(self, acquired: AcquiredRecords) -> Iterator[Records]:
+        partition = acquired.partition
+        gaps = {offset for run in acquired.runs for offset in range(run.first_offset, run.last_offset + 1)}
+        try:
+            for batch in batches_of(Fetched(partition, 0, acquired.data)):
+                records = FetchedRecords.of(partition, batch)
+                offsets = records.offsets()
+                gaps.difference_update(offsets)
+                for run in acquired.runs:
+                    part = copy(
+                        records.part(bisect_left(offsets, run.first_offset), bisect_right(offsets, run.last_offset))
+                    )
+                    part.deliveries = run.delivery_count
+                    if part:
+                        yield part
+        except DecodeError as error:
+            raise ClientError(f"{partition}: {error}") from None
+        if gaps:
+            self._due.setdefault(partition, {}).update(dict.fromkeys(gaps, Acknowledgement.GAP))
+
+    def text_of(self, records: Records) -> bytes:
+        try:
+            text, outcome = self._print_records(records), self._queue.outcome
+        except ClientError as error:
+            if len(records) > 1 or not self._queue.rejects_unprintable:
+                raise  # `ReadLoop` tries several records again one by one.
+            warn(error)
+            text, outcome = b"", Acknowledgement.REJECT
+        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
+        return text
+
+    def is_over(self) -> bool:
+        since_s = self._empty_since_s
+        return self._queue.ends_when_drained and since_s is not None and time.monotonic() - since_s >= DRAINED_S
+
+    def _store(self) -> None:
+        for partition, outcomes in self._due.items():
+            self._consumer.acknowledge(partition, outcomes)
+        self._due.clear()
+
+
+def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
+    """Creates a missing share group at a place. Its first member would otherwise begin at the end of the topics."""
+    found = find_group(client, group)
+    if found is not None and found.type != SHARE:
+        raise ClientError(f"Group {group} is a {found.type} group: a queue needs a share group, under another name")
+    if found is None:
+        try:
+            set_positions(client, group, SHARE, resolve_offsets(client, partitions, where))
+        except RefusedError as error:
+            if error.code != ErrorCode.NON_EMPTY_GROUP:  # Another worker was faster.
+                raise

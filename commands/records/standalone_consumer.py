@@ -1,0 +1,175 @@
+"""Reads partitions without a group.
+
+The client library cannot: it asks for the coordinator of a group in any case, and a cluster makes the topic of the
+groups' offsets then.
+
+It answers as `GroupConsumer` does, as far as `Reading` asks it, and takes the same settings.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple, TypeVar
+
+from admin.columns import FetchedRecords, Records
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.escaping import escape
+from client.fetched import Fetched, batches_of
+from client.offsets import EARLIEST, LATEST
+from client.reader import FetchConfig, Reader
+from client.settings import Settings
+from commands.kafka.librdkafka import library, warn
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import TopicPartition
+
+T = TypeVar("T")
+
+TIMES: Final = Settings(request_timeout_s=5, keeps_trying=True)
+"""Whoever reads tries again for ever, and looks for Ctrl-C in between."""
+INT_MAX: Final = 2**31 - 1
+_RESETS: Final = {
+    "latest": LATEST,
+    "earliest": EARLIEST,
+    "none": None,
+    # The library's other names for them.
+    **dict.fromkeys(("largest", "end"), LATEST),
+    **dict.fromkeys(("smallest", "beginning"), EARLIEST),
+    "error": None,
+}
+
+
+class ReadRefusedError(RefusedError):
+    """The cluster does not let the client read."""
+
+
+class Failure(NamedTuple):
+    """An error, or the end of a partition, with the methods that the library's messages have."""
+
+    partition_of: TopicPartition
+    offset_of: int
+    error_of: Any
+
+    def error(self) -> Any:
+        return self.error_of
+
+    def topic(self) -> str:
+        return self.partition_of.topic
+
+    def partition(self) -> int:
+        return self.partition_of.partition
+
+    def offset(self) -> int:
+        return self.offset_of
+
+
+class StandaloneConsumer:
+    def __init__(self, client: Client, settings: Mapping[str, Any]) -> None:
+        """`settings` are those of the library."""
+        self._reader = Reader(client, _fetch_config(settings), warn)
+        self._checks_crc = settings.get("check.crcs") == "true"
+        self._reset = _choice(settings, "auto.offset.reset", _RESETS)
+        self._tells_end = bool(settings.get("enable.partition.eof"))
+        self._fetched: deque[Fetched] = deque()
+        self._found: Iterator[Records | Failure] = iter(())
+        self._left: set[TopicPartition] = set()
+        self._errors = library().KafkaError
+
+    def incremental_assign(self, partitions: list[Any]) -> None:
+        starts = {TopicPartition(each.topic, each.partition): each.offset for each in partitions}
+        self._left -= starts.keys()
+        self._reader.add(starts)
+
+    def pause(self, partitions: list[Any]) -> None:
+        """Reads no more of partitions."""
+        for each in partitions:
+            partition = TopicPartition(each.topic, each.partition)
+            self._left.add(partition)
+            self._reader.drop(partition)
+
+    def store_offsets(self, offsets: list[Any]) -> None:
+        """Does nothing: no group is there to go on from them."""
+
+    def poll(self, timeout_s: float) -> Records | Failure | None:
+        """Returns the next records or the next error, if any come in time. Raises ReadRefusedError."""
+        while True:
+            for found in self._found:
+                return found
+            if not self._fetched:
+                try:
+                    self._fetched.extend(self._reader.read(timeout_s))
+                except ClientError as error:
+                    raise ReadRefusedError(ErrorCode.UNKNOWN_SERVER_ERROR, escape(str(error))) from None
+                if not self._fetched:
+                    return None
+            self._found = self._found_in(self._fetched.popleft())
+
+    def partitions(self) -> list[TopicPartition]:
+        """Returns all that there are in the cluster. Raises ClientError."""
+        return self._reader.partitions()
+
+    def close(self) -> None:
+        self._reader.close()
+
+    def _found_in(self, fetched: Fetched) -> Iterator[Records | Failure]:
+        partition = fetched.partition
+        if partition in self._left:
+            return
+        if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None:
+            warn(
+                f"{partition} has no offset {fetched.start} any more: it continues at the place that "
+                "auto.offset.reset names"
+            )
+            self._reader.add({partition: self._reset})
+        elif fetched.error_code:
+            why = str(RefusedError(fetched.error_code, None, "read", topic=partition.topic))
+            yield self._failure(fetched, fetched.error_code, why)
+        elif fetched.is_at_end:
+            if self._tells_end:
+                yield self._failure(fetched, self._errors._PARTITION_EOF, "")
+        else:
+            try:
+                for batch in batches_of(fetched, checks_crc=self._checks_crc):
+                    if partition in self._left:
+                        return
+                    records = FetchedRecords.of(partition, batch)
+                    if batch.base_offset < fetched.start:
+                        records = records.part(bisect_left(records.offsets(), fetched.start))
+                    if records:
+                        yield records
+            except DecodeError as error:
+                self._reader.drop(partition)
+                self._left.add(partition)
+                yield self._failure(fetched, self._errors._BAD_MSG, str(error))
+
+    def _failure(self, fetched: Fetched, code: int, text: str) -> Failure:
+        return Failure(fetched.partition, fetched.start, self._errors(code, text))
+
+
+def _fetch_config(settings: Mapping[str, Any]) -> FetchConfig:
+    def number(key: str, usual: int) -> int:
+        text = str(settings.get(key, usual))
+        if not text.isascii() or not text.isdigit() or int(text) > INT_MAX:
+            raise ClientError(f"{key}={escape(text)} must be a number from 0 to {INT_MAX}")
+        return int(text)
+
+    usual = FetchConfig()
+    return FetchConfig(
+        number("fetch.wait.max.ms", usual.max_wait_ms),
+        number("fetch.min.bytes", usual.min_bytes),
+        number("fetch.max.bytes", usual.max_bytes),
+        number("max.partition.fetch.bytes", usual.partition_bytes),
+        _choice(settings, "isolation.level", {"read_committed": True, "read_uncommitted": False}),
+        settings.get("client.rack", usual.rack),
+        settings.get("allow.auto.create.topics") == "true",
+    )
+
+
+def _choice(settings: Mapping[str, Any], key: str, choices: Mapping[str, T]) -> T:
+    """Returns what a setting stands for; the first of the choices is the default."""
+    text = settings.get(key, next(iter(choices)))
+    if text not in choices:
+        raise ClientError(f"{key}={escape(text)} must be one of {', '.join(choices)}")
+    return choices[text]

@@ -1,0 +1,126 @@
+"""Gives records to the client library, which writes them."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from admin.quantities import pluralize
+from admin.records import ProducerRecord
+from client.errors import RefusedError
+from commands.kafka.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from protocol.errors import ErrorCode
+
+SLICE_S: Final = 0.2
+"""A wait in the library lets Ctrl-C through after so long."""
+EXPLAIN_AFTER_WAITS: Final = 5
+"""After so many of these waits whoever wants to end a command is told why it goes on."""
+ANY_PARTITION: Final = -1
+NOW: Final = 0
+
+
+class Writer:
+    def __init__(self, settings: Mapping[str, Any], on_delivery: Callable[[Any, Any], None]) -> None:
+        """`on_delivery` is called with an error, or None, and the message, once it is known what became of a record."""
+        self._on_delivery = on_delivery
+        self._refusal = ""
+        """Why a node did not let the client in, the last time."""
+        self._is_refused = False
+        self._has_written = False
+        self._topic = ""
+        """Where the last record goes."""
+        self.stopped_by: int | None = None
+        """The signal that has given up records which waited."""
+        with as_client_errors():
+            self._producer = library().Producer({**settings, "error_cb": self._on_error})
+
+    def write(self, topic: str, record: ProducerRecord) -> None:
+        self._topic = topic
+        with self._translate_errors():
+            while not self._try_produce(topic, record):
+                self._producer.poll(SLICE_S)
+                self._drop_refused()
+            self._producer.poll(0)
+            self._drop_refused()
+
+    def flush(self, *, is_stopping: bool = False) -> None:
+        """Waits until it is known of every record. A signal gives up those that still wait: they are not written.
+
+        `is_stopping` says that a signal has ended the input, so that somebody wants this to end."""
+        for each in (signal.SIGINT, signal.SIGTERM):
+            if signal.getsignal(each) is not signal.SIG_IGN:
+                signal.signal(each, self._give_up)
+        slices = 0
+        with self._translate_errors():
+            while left := self._producer.flush(SLICE_S):
+                self._drop_refused()
+                slices += 1
+                if self.stopped_by is not None:
+                    self._producer.purge()
+                elif is_stopping and slices == EXPLAIN_AFTER_WAITS:
+                    print(
+                        f"Waiting until {pluralize(left, 'record')} can be written. Ctrl-C gives up.", file=sys.stderr
+                    )
+
+    def _give_up(self, number: int, _: object) -> None:
+        self.stopped_by = number
+        signal.signal(number, signal.SIG_DFL)
+
+    @contextmanager
+    def _translate_errors(self) -> Iterator[None]:
+        """Turns the library's exceptions into ClientError.
+
+        A producer first asks for an id, which all get who may write anywhere. Others are told of the cluster."""
+        errors = library()
+        with as_client_errors():
+            try:
+                yield
+            except errors.KafkaException as error:
+                if error.args[0].code() != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                    raise
+                self._producer.purge()
+                raise RefusedError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, None, "write", topic=self._topic) from None
+
+    def _on_error(self, error: Any) -> None:
+        """Takes in what went wrong with a connection. It is a callback of the library."""
+        if is_refusal(error):
+            self._refusal, self._is_refused = text_of(error), True
+        else:
+            warn(error)
+
+    def _drop_refused(self) -> None:
+        """Gives up the records that wait, if the client was not let in: Java's producer does, and the library would try
+        again until their time is over. Where records were written, the other nodes still take theirs."""
+        if self._is_refused and not self._has_written:
+            self._is_refused = False
+            self._producer.purge(in_flight=False)
+
+    def _report_delivery(self, error: Any, message: Any) -> None:
+        if error is None:
+            self._has_written = True
+        else:
+            errors = library().KafkaError
+            if error.code() in (errors._PURGE_QUEUE, errors._PURGE_INFLIGHT) and self.stopped_by is not None:
+                error = errors(errors._FAIL, "interrupted before a node confirmed it")
+            elif error.code() == errors._PURGE_QUEUE:
+                error = errors(errors._AUTHENTICATION, self._refusal)
+        self._on_delivery(error, message)
+
+    def _try_produce(self, topic: str, record: ProducerRecord) -> bool:
+        """Gives the library a record, and tells whether it took it. It does not while it holds as much as it may."""
+        try:
+            self._producer.produce(
+                topic,
+                record.value,
+                record.key,
+                ANY_PARTITION if record.partition is None else record.partition,
+                headers=record.headers,
+                timestamp=NOW if record.timestamp is None else record.timestamp,
+                on_delivery=self._report_delivery,
+            )
+        except BufferError:
+            return False
+        return True

@@ -1,0 +1,105 @@
+"""Finds the Schema Registry of a command. It imports the client only when a command asks for it."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from client.addresses import Address, parse_addresses
+from client.errors import ClientError
+from client.settings import REGISTRY_URL, Settings
+from commands.clusters.arguments import bootstrap_of, client_of
+from commands.kafka.connection import client_properties
+from config.services import REGISTRY
+
+if TYPE_CHECKING:
+    from client.schemas.registry import Registry
+
+VARIABLE: Final = "BARNABAS_SCHEMA_REGISTRY"
+NODE_PORT: Final = 9092
+CHECK_S: Final = 3.0
+LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
+NAME_IT: Final = (
+    f"name the registry by --schema-registry URL, ${VARIABLE}, or {REGISTRY_URL} in the file of --command-config"
+)
+LOG_IN: Final = (
+    "put basic.auth.user.info=USER:PASSWORD into the file of --command-config, "
+    "or basic.auth.credentials.source=SASL_INHERIT to use the cluster's login"
+)
+
+
+def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) -> None:
+    parser.add_argument(
+        "--schema-registry",
+        metavar="URL",
+        default=argparse.SUPPRESS if is_again else None,
+        help=f"the address of the registry; else ${VARIABLE}, {REGISTRY_URL} in FILE, "
+        "or port 8081 beside localhost:9092",
+    )
+
+
+def usual_url(bootstrap: str) -> str | None:
+    """Returns the address of the registry of a plain local node.
+
+    A node at another port is another cluster, and the same ids mean other schemas there."""
+    for host, port in parse_addresses(bootstrap):
+        if host.lower() in LOCAL_HOSTS and port == NODE_PORT:
+            return f"http://{Address(host, REGISTRY.port)}"
+    return None
+
+
+def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registry:
+    """Returns a client. Raises ClientError if no registry is known."""
+    from client.schemas.access import access_of
+    from client.schemas.registry import Registry
+
+    bootstrap = bootstrap_of(options)
+    properties = client_properties(*filter(None, [options.command_config]), servers=bootstrap)
+    named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(REGISTRY_URL))
+    told = next((each for each in named if each and each.strip()), None)
+    url = told or usual_url(bootstrap)
+    if url is None:
+        raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
+    registry = Registry(url, access_of(properties), timeout_s)
+    if told is None:
+        _check_guess(registry, options)
+    return registry
+
+
+def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
+    """Raises ClientError if the registry at the usual port says that it is another cluster's."""
+    try:
+        theirs = registry.cluster_id()
+        with client_of(options, Settings(contact_timeout_s=CHECK_S)) as client:
+            ours = theirs and client.view().cluster_id
+    except ClientError:
+        return  # Not every registry tells its cluster, and the command's own request names any other trouble.
+    if ours and theirs != ours:
+        registry.close()
+        raise ClientError(f"The registry at {registry.url} is that of another cluster ({theirs}): {NAME_IT}")
+
+
+def with_remedy(error: ClientError) -> str:
+    from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+
+    text = str(error).removesuffix(".")
+    if isinstance(error, RegistryUnavailableError):
+        return f"{text}; start it, or {NAME_IT}"
+    if isinstance(error, RegistryRefusedError) and error.code == 404:  # A registry's own codes have five digits.
+        return f"{text}: this may be no Schema Registry; {NAME_IT}"
+    return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefusedError) and error.status == 401 else str(error)
+
+
+@contextmanager
+def open_registry(options: argparse.Namespace) -> Iterator[Registry]:
+    """Gives the registry, and adds remedies to its errors."""
+    from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+
+    try:
+        with registry_of(options) as registry:
+            yield registry
+    except (RegistryUnavailableError, RegistryRefusedError) as error:
+        raise ClientError(with_remedy(error)) from None

@@ -1,0 +1,332 @@
+"""A log directory: whose it is, the logs in it, and the checkpoints that speak of them; and several of one node.
+
+What belongs to another node, or is in two directories, can only be told of all directories together.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.log import LogCheck, LogReport, LogState, nothing
+from fsck.checks.remedies import COPY_ANEW
+from protocol.errors import DecodeError
+from protocol.ids import METADATA_TOPIC_NAME, ZERO_UUID, TopicPartition, Uuid, uuid_to_string
+from storage.checkpoints import (
+    CLEAN_SHUTDOWN,
+    CLEANER_OFFSET_CHECKPOINT,
+    LOG_START_OFFSET_CHECKPOINT,
+    META_PROPERTIES,
+    RECOVERY_POINT_CHECKPOINT,
+    REPLICATION_OFFSET_CHECKPOINT,
+    MetaProperties,
+    decode_offsets,
+)
+from storage.directory_names import DirectoryKind, are_of_two_topics, parse_name
+from storage.failures import explain
+from storage.files import ReadableFiles
+from storage.identity import DirectoryError, read_meta_properties, verify_identity
+from storage.leftovers import base_offsets_of
+
+_NAMED_MAX: Final = 3
+_SET_ASIDE: Final = {
+    DirectoryKind.DELETE: "deleted partitions, which the next start removes",
+    DirectoryKind.STRAY: "partitions that did not belong to this node, which are kept until you remove them",
+    DirectoryKind.FUTURE: "copies on their way from another directory, which the next start continues",
+}
+
+
+_CACHE_OF_REMOTE_INDEXES: Final = "remote-log-index-cache"
+"""Apache Kafka's own folder for tiered storage."""
+
+
+class MetadataReport(NamedTuple):
+    size: int
+    topics: Mapping[str, Uuid]
+    voters: Mapping[int, Uuid]
+    """Ids of the controllers' directories, where the quorum knows them."""
+    sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
+    """The partitions with one replica: its broker, and the id of its directory where that is known."""
+
+
+CheckMetadataLog = Callable[[ReadableFiles, str, Findings], MetadataReport]
+"""Checks the metadata log in a directory, which storage knows nothing of."""
+
+
+class DirectoryReport(NamedTuple):
+    is_clean: bool
+    logs: dict[TopicPartition, LogReport]
+    """All but the metadata log, and copies that are on their way."""
+    size: int
+    missing: Mapping[TopicPartition, int]
+    """Logs that are not there: a checkpoint tells up to which offset they had records. After an unclean stop they may
+    have been deleted, or moved elsewhere, unless `check_directories` finds that they belong here."""
+
+
+class DirectoryCheck:
+    """Checks one log directory."""
+
+    def __init__(
+        self,
+        files: ReadableFiles,
+        path: str,
+        findings: Findings,
+        *,
+        check_metadata_log: CheckMetadataLog,
+        on_progress: Callable[[int], None] = nothing,
+    ) -> None:
+        self._files = files
+        self._path = path
+        self._findings = findings
+        self._check_metadata_log = check_metadata_log
+        self._on_progress = on_progress
+        self._is_clean = files.exists(f"{path}/{CLEAN_SHUTDOWN}")
+        self._logs: dict[TopicPartition, LogReport] = {}
+        self._size = 0
+        self._folders: dict[TopicPartition, str] = {}
+        self._deleted: set[TopicPartition] = set()
+        """Those whose folder was set aside. After an unclean stop checkpoints may still speak of them."""
+        self._copies: set[TopicPartition] = set()
+        """Those that are on their way from another directory, which has the log still."""
+        self._ends_reported: set[TopicPartition] = set()
+        """Logs of which a finding says that their end is missing."""
+        self.topics: Mapping[str, Uuid] | None = None
+        self.voters: Mapping[int, Uuid] = {}
+        self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
+        """What the metadata log tells, if it is in this directory."""
+
+    def run(self) -> DirectoryReport:
+        recovery_points = self._read_offsets(RECOVERY_POINT_CHECKPOINT, "the next start reads all logs whole")
+        log_start_offsets = self._read_offsets(
+            LOG_START_OFFSET_CHECKPOINT, "records that clients deleted are served again", FindingKind.DAMAGE
+        )
+        set_aside: dict[DirectoryKind, list[str]] = defaultdict(list)
+        foreign: list[str] = []
+        for entry in self._files.list_dir(self._path):
+            folder = f"{self._path}/{entry}"
+            if not self._files.is_dir(folder):
+                continue
+            name = parse_name(entry)
+            if name is None:
+                if not self._report_nameless(folder) and entry != _CACHE_OF_REMOTE_INDEXES:
+                    foreign.append(entry)
+                continue
+            if name.kind is not DirectoryKind.LOG:
+                set_aside[name.kind].append(entry)
+            if name.kind in (DirectoryKind.DELETE, DirectoryKind.STRAY):
+                self._deleted.add(name.topic_partition)
+                continue
+            if name.kind is DirectoryKind.FUTURE:
+                self._copies.add(name.topic_partition)
+            self._folders[name.topic_partition] = entry
+            state = LogState(
+                self._is_clean,
+                recovery_points.get(name.topic_partition, 0),
+                log_start_offsets.get(name.topic_partition, 0),
+            )
+            self._check_log(folder, name.topic_partition, state)
+        for kind, names in set_aside.items():
+            folders = "1 folder" if len(names) == 1 else f"{len(names)} folders"
+            self._findings.add(FindingKind.NOTE, self._path, f"{folders} of {_SET_ASIDE[kind]}: {_some_of(names)}")
+        if foreign:
+            problem = f"Apache Kafka does not start with folders that are no partitions: {_some_of(foreign)}"
+            self._findings.add(FindingKind.NOTE, self._path, problem)
+        self._compare_recovery_points(recovery_points)
+        self._compare_log_start_offsets(log_start_offsets)
+        self._compare_high_watermarks()
+        self._compare_cleaner_offsets()
+        self._findings.end_of(self._path)
+        logs = {name: log for name, log in self._logs.items() if name not in self._copies}
+        there = self._folders.keys() if self._is_clean else self._folders.keys() | self._deleted
+        missing = {name: at for name, at in recovery_points.items() if at > 0 and name not in there}
+        return DirectoryReport(self._is_clean, logs, self._size, missing)
+
+    # logs
+
+    def _check_log(self, folder: str, topic_partition: TopicPartition, state: LogState) -> None:
+        try:
+            if topic_partition.topic == METADATA_TOPIC_NAME:
+                metadata = self._check_metadata_log(self._files, folder, self._findings)
+                self._size += metadata.size
+                self.topics = metadata.topics
+                self.voters = metadata.voters
+                self.sole_replicas = metadata.sole_replicas
+                return
+            check = LogCheck(self._files, folder, state, self._findings, on_progress=self._on_progress)
+            report = check.run()
+        except OSError as error:
+            self._findings.add(FindingKind.DAMAGE, folder, f"it cannot be read: {explain(error, self._path)}")
+            return
+        self._logs[topic_partition] = report
+        if report.is_end_reported:
+            self._ends_reported.add(topic_partition)
+        self._size += report.size
+
+    def _report_nameless(self, folder: str) -> bool:
+        """Tell of a folder that should perhaps be a log. Returns whether it is one."""
+        try:
+            has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
+        except OSError:
+            return False  # It is somebody else's.
+        if has_segments:
+            self._findings.add(
+                FindingKind.NOTE, folder, "it has segments, but not the name of a partition; it is left alone"
+            )
+        return has_segments
+
+    # checkpoints
+
+    def _read_offsets(
+        self, name: str, consequence: str, kind: FindingKind = FindingKind.REPAIR
+    ) -> dict[TopicPartition, int]:
+        path = f"{self._path}/{name}"
+        if not self._files.exists(path):
+            return {}
+        try:
+            return decode_offsets(self._files.read_bytes(path))
+        except (DecodeError, OSError) as error:
+            self._findings.add(kind, path, f"{error}; without it {consequence}")
+            return {}
+
+    def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
+        """Tell of a log that ends before the offset of which a checkpoint speaks, unless that is known already."""
+        log = self._logs.get(name)
+        if log is None or offset <= log.end_offset or name in self._ends_reported:
+            return
+        self._ends_reported.add(name)
+        problem = f"it ends at offset {log.end_offset}, and {told} {offset}"
+        self._findings.add(kind, f"{self._path}/{self._folders[name]}", problem, remedy, offset=log.end_offset)
+
+    def _compare_recovery_points(self, offsets: dict[TopicPartition, int]) -> None:
+        for name, offset in offsets.items():
+            told = f"by {RECOVERY_POINT_CHECKPOINT} it was synced up to"
+            self._report_short(FindingKind.DAMAGE, name, offset, told, COPY_ANEW)
+
+    def _compare_log_start_offsets(self, offsets: dict[TopicPartition, int]) -> None:
+        # A power cut takes records that were deleted before they were synced. Those that are left were deleted too.
+        remedy = "remove that line, or the next start empties the log" if self._is_clean else ""
+        kind = FindingKind.DAMAGE if self._is_clean else FindingKind.REPAIR
+        for name, offset in offsets.items():
+            self._report_short(kind, name, offset, f"by {LOG_START_OFFSET_CHECKPOINT} it begins at", remedy)
+
+    def _compare_high_watermarks(self) -> None:
+        offsets = self._read_offsets(REPLICATION_OFFSET_CHECKPOINT, "the node finds the offsets again")
+        # A power cut takes records that were committed and not synced. Other replicas have them.
+        kind, remedy = (FindingKind.DAMAGE, COPY_ANEW) if self._is_clean else (FindingKind.REPAIR, "")
+        for name, offset in offsets.items():
+            told = f"by {REPLICATION_OFFSET_CHECKPOINT} it had committed records up to"
+            self._report_short(kind, name, offset, told, remedy)
+
+    def _compare_cleaner_offsets(self) -> None:
+        for name, offset in self._read_offsets(CLEANER_OFFSET_CHECKPOINT, "compaction begins again").items():
+            told = f"by {CLEANER_OFFSET_CHECKPOINT} its compaction, which begins again, had come to"
+            self._report_short(FindingKind.REPAIR, name, offset, told)
+
+
+def _some_of(names: Sequence[str]) -> str:
+    return ", ".join(names[:_NAMED_MAX]) + (", ..." if len(names) > _NAMED_MAX else "")
+
+
+def check_directories(
+    files: ReadableFiles,
+    paths: Sequence[str],
+    findings: Findings,
+    *,
+    check_metadata_log: CheckMetadataLog,
+    on_progress: Callable[[int], None] = nothing,
+) -> dict[str, DirectoryReport]:
+    """Check the log directories of one node. Raises OSError if one cannot be listed."""
+    reports = {}
+    topics: Mapping[str, Uuid] | None = None
+    voters: dict[str, Mapping[int, Uuid]] = {}
+    sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
+    for path in paths:
+        check = DirectoryCheck(files, path, findings, check_metadata_log=check_metadata_log, on_progress=on_progress)
+        reports[path] = check.run()
+        topics = check.topics if topics is None else topics
+        voters[path] = check.voters
+        sole_replicas = sole_replicas or check.sole_replicas
+    identities = _check_identities(files, voters, findings)
+    places: dict[TopicPartition, str] = {}
+    for path, report in reports.items():
+        for name, log in report.logs.items():
+            other = places.setdefault(name, path)
+            if other != path and not are_of_two_topics(reports[other].logs[name].topic_id, log.topic_id):
+                remedy = "move one of them away, preferably the one in a directory that has failed recently"
+                problem = f"{other}/{name} is the same partition; no node starts with both"
+                findings.add(FindingKind.DAMAGE, f"{path}/{name}", problem, remedy)
+    for path, report in reports.items():
+        known = identities.get(path)
+        mine = () if known is None else ((known.node_id, known.directory_id), (known.node_id, None))
+        missing = {
+            name: offset
+            for name, offset in report.missing.items()
+            if name not in places and (report.is_clean or sole_replicas.get(name) in mine)
+        }
+        for name, offset in missing.items():
+            problem = f"the folder of {name} is missing, which had records up to offset {offset}"
+            findings.add(FindingKind.DAMAGE, f"{path}/{RECOVERY_POINT_CHECKPOINT}", problem, offset=offset)
+        reports[path] = report._replace(missing=missing)
+    if topics is None:
+        problem = f"there is no {METADATA_TOPIC_NAME}-0 here: topics and settings are in another directory of the node"
+        findings.add(FindingKind.NOTE, ", ".join(paths), problem)
+    else:
+        _compare_topics(topics, reports, findings)
+    return reports
+
+
+def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryReport], findings: Findings) -> None:
+    """Tell of logs that the next start sets aside. They were copied here from another cluster, for example."""
+    for path, report in reports.items():
+        for name, log in report.logs.items():
+            if log.topic_id not in (None, topics.get(name.topic)):
+                known = "another topic of this name" if name.topic in topics else "no such topic"
+                problem = (
+                    f"the cluster has {known}; the next start sets the log aside, under a name that ends in -stray"
+                )
+                findings.add(FindingKind.NOTE, f"{path}/{name}", problem)
+
+
+def _check_identities(
+    files: ReadableFiles, voters: Mapping[str, Mapping[int, Uuid]], findings: Findings
+) -> dict[str, MetaProperties]:
+    """Return whose directories these are, as far as they tell. `voters` has what the metadata log in each says."""
+    found: dict[str, MetaProperties] = {}
+    for path, known in voters.items():
+        file = f"{path}/{META_PROPERTIES}"
+        try:
+            properties = read_meta_properties(files, path)
+        except (DecodeError, OSError) as error:
+            findings.add(FindingKind.DAMAGE, file, f"{error}; no node starts with it")
+        else:
+            if properties is None:
+                remedy = "`barnabas format --ignore-formatted` writes it"
+                findings.add(FindingKind.DAMAGE, file, "it is missing, and no node starts without it", remedy)
+            elif properties.cluster_id is None:
+                findings.add(FindingKind.DAMAGE, file, "it names no cluster.id, and no node starts with it")
+            elif properties.node_id is None:
+                if known:
+                    findings.add(
+                        FindingKind.DAMAGE, file, "it names no node.id, and so the quorum does not know this node"
+                    )
+            else:
+                found[path] = properties
+                voter = known.get(properties.node_id, ZERO_UUID)
+                if voter not in (ZERO_UUID, properties.directory_id):
+                    problem = f"the quorum knows this node by directory.id={uuid_to_string(voter)}"
+                    findings.add(
+                        FindingKind.DAMAGE, file, f"{problem}, and it names another or none", "write that id into it"
+                    )
+    if not found:
+        return found
+    first, *others = found
+    node_id = found[first].node_id
+    assert node_id is not None
+    for other in others:
+        try:
+            verify_identity({first: found[first], other: found[other]}, None, node_id)
+        except DirectoryError as error:
+            findings.add(FindingKind.DAMAGE, f"{other}/{META_PROPERTIES}", str(error))
+    return found

@@ -1,0 +1,62 @@
+"""Which files make up a log, as the next start will see them: what an interrupted operation left is not among them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final, NamedTuple
+
+from fsck.checks.findings import FindingKind, Findings
+from storage.failures import CorruptLogError
+from storage.files import ReadableFiles
+from storage.leftovers import finished_among, leftovers_among, replaced_by, segment_files
+from storage.segment import CLEANED, DELETED, LOG, SUFFIXES, SWAP
+
+_MEANINGS: Final = {
+    DELETED: "of deleted segments, which the next start removes",
+    CLEANED: "of a compaction that did not come to its end, which the next start removes",
+    SWAP: "of a compaction that did, which the next start puts in the place of the old ones",
+}
+
+
+class SegmentFiles(NamedTuple):
+    base_offset: int
+    names: dict[str, str]
+    """The names of its files, by their suffix. One of a finished compaction still ends with `.swap`."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether there are batches. Without them, indexes are worth nothing."""
+        return LOG in self.names
+
+    def name_of(self, suffix: str) -> str:
+        """Return the name of a file of a segment that is whole, also of one that is missing."""
+        return self.names.get(suffix) or self.names[LOG].replace(LOG, suffix)
+
+
+def find_segments(files: ReadableFiles, directory: str, names: list[str], findings: Findings) -> list[SegmentFiles]:
+    """Return the segments in the order of their offsets, and tell of leftovers."""
+    leftovers = leftovers_among(files, directory, names)
+    swapped = finished_among(leftovers)
+    _report(directory, leftovers, swapped, findings)
+    gone = set(leftovers)
+    if swapped:
+        try:
+            gone.update(replaced_by(files, directory, swapped, names))
+        except CorruptLogError as error:
+            findings.add(FindingKind.DAMAGE, directory, str(error))
+            swapped = []
+    kept = {name.removesuffix(SWAP): name for name in [*(name for name in names if name not in gone), *swapped]}
+    segments: dict[int, dict[str, str]] = {}
+    for name in kept:
+        for base_offset, suffix in segment_files([name]):
+            if suffix in SUFFIXES:
+                segments.setdefault(base_offset, {})[suffix] = kept[name]
+    return [SegmentFiles(base_offset, segments[base_offset]) for base_offset in sorted(segments)]
+
+
+def _report(directory: str, leftovers: list[str], swapped: list[str], findings: Findings) -> None:
+    counts = Counter(name[name.rindex(".") :] for name in leftovers)
+    for suffix, meaning in _MEANINGS.items():
+        count = len(swapped) if suffix == SWAP else counts[suffix]
+        if count:
+            findings.add(FindingKind.NOTE, directory, f"{count} files {meaning}")

@@ -1,0 +1,256 @@
+"""One log: all segments, and what the log keeps beside them.
+
+After a clean stop everything has to be right. After an unclean one, the next start reads the log from the segment with
+the recovery point on, cuts it where the batches end, and makes anew what lies beside them; so of these segments only
+the batches are looked at. Below the recovery point everything was synced, and has to be there.
+
+    a damaged part with sound batches behind it     damage: readers stop there, or a start cuts off what follows
+    the same at the end of a segment                what a crash has torn, if it lies beyond the recovery point
+    missing offsets                                 legal in every log: compaction leaves them
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from fsck.checks.chain import DamagedRange
+from fsck.checks.epochs import LeaderEpochCheck
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.layout import SegmentFiles, find_segments
+from fsck.checks.producer_files import ProducerFiles
+from fsck.checks.remedies import COPY_ANEW
+from fsck.checks.segment import SegmentCheck
+from protocol.errors import DecodeError
+from protocol.ids import Uuid
+from protocol.records.batch import RecordBatch
+from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, is_torn_partition_metadata
+from storage.failures import explain
+from storage.files import ReadableFiles
+from storage.leftovers import foreign_among
+from storage.producer_snapshot import snapshot_offsets
+from storage.segment import LOG, TIME_INDEX, TRANSACTION_INDEX
+
+_NAMED_MAX: Final = 3
+
+
+class LogState(NamedTuple):
+    """What files outside of a log tell of it."""
+
+    is_clean: bool = False
+    """Whether the node was stopped cleanly."""
+    recovery_point: int = 0
+    log_start_offset: int = 0
+
+
+class LogReport(NamedTuple):
+    start_offset: int
+    end_offset: int
+    is_end_reported: bool
+    """Whether a finding tells already that the end of the log is missing."""
+    size: int
+    topic_id: Uuid | None
+
+
+def nothing(_: object) -> None:
+    """For those who want to know nothing of batches or of progress."""
+
+
+class LogCheck:
+    """Checks the log in one directory; `run` does all of it."""
+
+    def __init__(
+        self,
+        files: ReadableFiles,
+        directory: str,
+        state: LogState,
+        findings: Findings,
+        *,
+        look_at: Callable[[str, RecordBatch], None] | None = None,
+        on_progress: Callable[[int], None] = nothing,
+    ) -> None:
+        """`look_at` gets the path and each sound batch. `on_progress` is told how many more bytes have been checked."""
+        self._files = files
+        self._directory = directory
+        self._state = state
+        self._findings = findings
+        self._look_at = look_at
+        self._on_progress = on_progress
+        names = files.list_dir(directory)
+        found = find_segments(files, directory, names, findings)
+        self._segments = [segment for segment in found if segment.is_whole]
+        self._orphans = [segment for segment in found if not segment.is_whole]
+        foreign = foreign_among(names)
+        if foreign:
+            problem = f"Apache Kafka does not start with files of such names: {', '.join(foreign[:_NAMED_MAX])}"
+            findings.add(FindingKind.NOTE, directory, problem, "move them elsewhere, or use --repair")
+        self._scanned_from = self._first_to_scan()
+        self._number = 0
+        """The segment that is being checked."""
+        first_offset = self._segments[0].base_offset if self._segments else state.log_start_offset
+        self._start_offset = max(first_offset, state.log_start_offset)
+        self._next_offset = first_offset
+        self._is_cut = self._is_end_reported = False
+        """Whether the next start ends the log where the check has come to."""
+        self._has_snapshots = bool(snapshot_offsets(names))
+        self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
+        self._epochs = LeaderEpochCheck(
+            files, directory, findings, self._start_offset, None if state.is_clean else state.recovery_point
+        )
+
+    def _first_to_scan(self) -> int:
+        """Return the number of the first segment that the next start reads whole."""
+        if self._state.is_clean:
+            return len(self._segments)
+        return sum(segment.base_offset <= self._state.recovery_point for segment in self._segments[1:])
+
+    def _usable_snapshots(self, names: Sequence[str]) -> list[int]:
+        offsets = snapshot_offsets(names)
+        if self._scanned_from < len(self._segments):
+            # Recovery makes the later ones anew.
+            offsets = [offset for offset in offsets if offset <= self._segments[self._scanned_from].base_offset]
+        return offsets
+
+    def run(self) -> LogReport:
+        size = 0
+        for segment in self._orphans:
+            self._report_orphan(segment)
+        for number, segment in enumerate(self._segments):
+            self._number = number
+            path = f"{self._directory}/{segment.names[LOG]}"
+            try:
+                size += self._files.file_size(path)
+                self._check_segment(segment)
+            except OSError as error:
+                self._findings.add(FindingKind.DAMAGE, path, f"it cannot be read: {explain(error, self._directory)}")
+                self._producers.skip()
+            self._findings.end_of(path)
+            if self._is_cut:
+                break
+        if not self._is_cut:
+            self._producers.compare_snapshots(self._next_offset)
+            self._check_end()
+        self._epochs.end()
+        topic_id = self._check_topic_id()
+        self._findings.end_of(self._directory)
+        return LogReport(self._start_offset, self._next_offset, self._is_end_reported, size, topic_id)
+
+    @property
+    def _end_offset(self) -> int | None:
+        """Where the log ends, if that is known."""
+        return self._state.recovery_point or None if self._state.is_clean else None
+
+    @property
+    def _following(self) -> SegmentFiles | None:
+        return self._segments[self._number + 1] if self._number + 1 < len(self._segments) else None
+
+    def _check_segment(self, segment: SegmentFiles) -> None:
+        is_scanned = self._number >= self._scanned_from
+        following = self._following
+        end_offset = self._end_offset if following is None else following.base_offset
+        check = SegmentCheck(
+            self._files,
+            self._directory,
+            segment,
+            end_offset,
+            self._findings,
+            is_scanned=is_scanned,
+            is_completed=not self._state.is_clean and self._number == self._scanned_from - 1,
+        )
+        next_offset = check.run(self, self._on_progress)
+        self._next_offset = max(self._next_offset, next_offset)
+        self._producers.end_of_segment(segment, is_scanned=is_scanned)
+        if following is not None and not self._is_cut:
+            self._check_seam(segment, following)
+
+    def _is_synced(self, offset: int) -> bool:
+        """Whether what the log had at this offset was on disk, so that no crash can have taken it."""
+        return self._state.is_clean or offset < self._state.recovery_point
+
+    def _check_end(self) -> None:
+        """A clean stop leaves a snapshot at the end of a log with producers, where records may be missing now."""
+        undecided = self._producers.first_undecided_offset
+        if undecided is not None and self._state.is_clean and not self._has_snapshots:
+            problem = "the snapshots of its producers are missing; without any, Apache Kafka forgets open transactions"
+            self._findings.add(FindingKind.REPAIR, self._directory, problem, offset=undecided)
+        beyond = self._producers.beyond
+        if beyond is not None and self._state.is_clean and not self._is_end_reported:
+            path, offset = beyond
+            if self._state.recovery_point <= self._next_offset:  # Otherwise the checkpoint tells the same.
+                problem = f"the log ends at {self._next_offset}, before this snapshot was taken"
+                self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=offset)
+                self._is_end_reported = True
+
+    def _check_seam(self, segment: SegmentFiles, following: SegmentFiles) -> None:
+        next_offset, base_offset = self._next_offset, following.base_offset
+        may_be_cut = self._number >= self._scanned_from and not self._is_synced(next_offset)
+        path = f"{self._directory}/{following.names[LOG]}"
+        if next_offset > base_offset:
+            problem = f"it begins at offset {base_offset}, though the segment before ends at {next_offset}"
+        elif next_offset < base_offset and may_be_cut and self._is_marked_unsealed(segment):
+            problem = f"the segment before has lost its end, offsets {next_offset} to {base_offset - 1}"
+        else:
+            return
+        if may_be_cut:
+            self._is_cut = True
+            self._findings.add(FindingKind.REPAIR, path, f"{problem}; the next start removes it", offset=base_offset)
+        else:
+            self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
+
+    def _is_marked_unsealed(self, segment: SegmentFiles) -> bool:
+        """As Segment.is_marked_unsealed tells."""
+        sizes = {suffix: self._files.file_size(f"{self._directory}/{name}") for suffix, name in segment.names.items()}
+        return sizes.get(TRANSACTION_INDEX) == 0 and not sizes.get(TIME_INDEX)
+
+    def _report_orphan(self, segment: SegmentFiles) -> None:
+        path = f"{self._directory}/{segment.base_offset:020d}{LOG}"
+        if self._state.is_clean:
+            problem = "it is missing, though its indexes are there"
+            self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=segment.base_offset)
+        else:
+            problem = "only the indexes of this segment are there; the next start removes them"
+            self._findings.add(FindingKind.REPAIR, path, problem, offset=segment.base_offset)
+
+    def _check_topic_id(self) -> Uuid | None:
+        path = f"{self._directory}/{PARTITION_METADATA}"
+        data = self._files.read_bytes(path) if self._files.exists(path) else b""
+        was_flushed = self._state.is_clean or self._state.recovery_point > 0
+        try:
+            return decode_partition_metadata(data)
+        except DecodeError as error:
+            if not is_torn_partition_metadata(data):
+                remedy = "remove the file, and the next start writes it again" if was_flushed else ""
+                self._findings.add(FindingKind.DAMAGE, path, str(error), remedy)
+            elif not was_flushed and self._next_offset > self._start_offset:
+                problem = "without it the topic of the records is not known; the next start sets the log aside"
+                self._findings.add(FindingKind.REPAIR, path, problem)
+            elif self._files.exists(path):
+                self._findings.add(FindingKind.REPAIR, path, "it is torn; the node writes it again")
+            return None
+
+    # what is in the segments
+
+    def on_batch(self, path: str, batch: RecordBatch) -> None:
+        self._producers.add(batch)
+        self._epochs.add(path, batch)
+        if self._look_at is not None:
+            self._look_at(path, batch)
+
+    def on_break(self, path: str, broken: DamagedRange, following: RecordBatch | None) -> None:
+        self._producers.skip()
+        is_synced = self._is_synced(broken.next_offset)
+        kind, problem, remedy = FindingKind.DAMAGE, broken.problem, COPY_ANEW
+        if following is not None:
+            problem += f"; sound ones go on at position {following.position}, offset {following.base_offset}"
+            if not is_synced:
+                problem += ", and the next start cuts off all of them"
+                remedy = "if no other replica is in sync, use `barnabas fsck --repair` before the node starts"
+        elif is_synced:
+            self._is_end_reported = self._following is None
+        else:
+            kind, remedy = FindingKind.REPAIR, ""
+            problem += f"; the next start cuts off the last {broken.end - broken.position} bytes"
+            if self._following is not None:
+                problem += " and all later segments"
+            self._is_cut = True
+        self._findings.add(kind, path, problem, remedy, position=broken.position, offset=broken.next_offset)

@@ -1,0 +1,166 @@
+"""One segment: its batches, and the two sparse indexes that point to them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from fsck.checks.chain import BatchChain, DamagedRange
+from fsck.checks.contents import problem_with_records
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.indexes import OffsetIndexCheck, TimeIndexCheck, WrongEntries
+from fsck.checks.layout import SegmentFiles
+from fsck.checks.remedies import COPY_ANEW, REMOVE
+from protocol.records.batch import RecordBatch
+from storage.files import ReadableFiles
+from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError, OffsetIndex
+from storage.segment import INDEX, LOG, TIME_INDEX
+from storage.time_index import TimeIndex
+
+PROGRESS_BYTES: Final = 16 << 20
+
+
+class BatchVisitor(Protocol):
+    """Who wants to know what is in the segments of a log."""
+
+    def on_batch(self, path: str, batch: RecordBatch) -> None:
+        """Called for each sound batch in order."""
+        ...
+
+    def on_break(self, path: str, broken: DamagedRange, following: RecordBatch | None) -> None:
+        """Called for each part without a sound batch, with the first sound one behind it."""
+        ...
+
+
+def has_entries(files: ReadableFiles, directory: str, segment: SegmentFiles) -> bool:
+    """Whether an index tells that the segment has had batches. Apache Kafka leaves zeros behind the entries."""
+    paths = [f"{directory}/{segment.names[suffix]}" for suffix in (INDEX, TIME_INDEX) if suffix in segment.names]
+    return any(data.count(0) < len(data) for data in map(files.read_bytes, paths))
+
+
+class SegmentCheck:
+    def __init__(
+        self,
+        files: ReadableFiles,
+        directory: str,
+        segment: SegmentFiles,
+        end_offset: int | None,
+        findings: Findings,
+        *,
+        is_scanned: bool,
+        is_completed: bool,
+    ) -> None:
+        """`end_offset` is that of the next segment, or where the log ends, if that is known. `is_scanned` says that the
+        next start makes the indexes of this segment anew, whatever is in them, `is_completed` that it goes on with them
+        where they end too early."""
+        self._files = files
+        self._directory = directory
+        self._segment = segment
+        self._end_offset = end_offset
+        self._findings = findings
+        self._path = f"{directory}/{segment.names[LOG]}"
+        self._offsets: OffsetIndexCheck | None = None
+        self._times: TimeIndexCheck | None = None
+        self._is_completed = is_completed
+        self._size = files.file_size(self._path)
+        if self._size and not is_scanned:
+            self._load_indexes()
+        elif not is_scanned and has_entries(files, directory, segment):
+            problem = "it is empty, though its indexes are not"
+            findings.add(FindingKind.DAMAGE, self._path, problem, COPY_ANEW, offset=segment.base_offset)
+
+    def run(self, reader: BatchVisitor, on_progress: Callable[[int], None]) -> int:
+        """Go through the segment, and return the offset behind its last sound batch."""
+        file = self._files.open(self._path)
+        chain = BatchChain(file, self._size, self._segment.base_offset, self._end_offset)
+        offsets, times = self._offsets, self._times
+        told = 0
+        broken: DamagedRange | None = None
+        for found in chain:
+            if isinstance(found, DamagedRange):
+                if broken is not None:
+                    reader.on_break(self._path, broken, None)
+                broken, times = found, None
+                if offsets is not None:
+                    offsets.skip(found.end)
+                continue
+            if broken is not None:
+                reader.on_break(self._path, broken, found)
+                broken = None
+            if offsets is not None and found.position >= offsets.due:
+                offsets.add(found)
+            if times is not None:
+                times.add(found)
+            problem = problem_with_records(found)
+            if problem is not None:
+                self._report_records(found, *problem)
+            reader.on_batch(self._path, found)
+            if found.position - told >= PROGRESS_BYTES:
+                on_progress(found.position - told)
+                told = found.position
+        if broken is not None:
+            reader.on_break(self._path, broken, None)
+        if offsets is not None:
+            offsets.finish()
+            self._report_wrong(INDEX, offsets.wrong)
+        if times is not None:
+            times.finish()
+            if times.is_old and self._is_completed:
+                missing = "the newest timestamps are missing; the next start adds them"
+                self._findings.add(FindingKind.REPAIR, self._index_path(TIME_INDEX), missing)
+            else:
+                self._report_wrong(TIME_INDEX, times.wrong)
+        self._check_length(chain.next_offset)
+        on_progress(self._size - told)
+        return chain.next_offset
+
+    def _report_records(self, batch: RecordBatch, kind: FindingKind, problem: str) -> None:
+        remedy = COPY_ANEW if kind is FindingKind.DAMAGE else ""
+        self._findings.add(kind, self._path, problem, remedy, position=batch.position, offset=batch.base_offset)
+
+    def _check_length(self, next_offset: int) -> None:
+        """Offsets that lie too far apart cannot be said in the indexes. Compaction by old versions of Kafka may have
+        brought them together."""
+        if next_offset - 1 - self._segment.base_offset <= RELATIVE_OFFSET_MAX:
+            return
+        problem = f"its last offset, {next_offset - 1}, is too far from its first"
+        self._findings.add(FindingKind.REPAIR, self._path, f"{problem}; the next start makes several segments of it")
+
+    # indexes
+
+    def _load_indexes(self) -> None:
+        base_offset = self._segment.base_offset
+        data = self._read(INDEX)
+        if data is not None:
+            try:
+                self._offsets = OffsetIndexCheck(OffsetIndex.decode(base_offset, data, self._size))
+            except CorruptIndexError as error:
+                self._report_made_anew(INDEX, str(error))
+        data = self._read(TIME_INDEX)
+        if data is not None:
+            if self._is_completed and not any(data):
+                data = b""  # A power cut may leave zeros. They send a search to the beginning, as no entry does.
+            try:
+                self._times = TimeIndexCheck(TimeIndex.decode(base_offset, data))
+            except CorruptIndexError as error:
+                self._report_made_anew(TIME_INDEX, str(error))
+
+    def _read(self, suffix: str) -> bytes | None:
+        name = self._segment.names.get(suffix)
+        if name is None:
+            self._report_made_anew(suffix, "it is missing")
+            return None
+        return self._files.read_bytes(f"{self._directory}/{name}")
+
+    def _index_path(self, suffix: str) -> str:
+        return f"{self._directory}/{self._segment.name_of(suffix)}"
+
+    def _report_made_anew(self, suffix: str, problem: str) -> None:
+        self._findings.add(FindingKind.REPAIR, self._index_path(suffix), f"{problem}; a node reads the batches instead")
+
+    def _report_wrong(self, suffix: str, wrong: WrongEntries) -> None:
+        if wrong.count:
+            path = self._index_path(suffix)
+            self._findings.add(
+                FindingKind.DAMAGE, path, str(wrong), REMOVE, position=wrong.position, offset=wrong.offset
+            )

@@ -1,0 +1,422 @@
+"""The repair of the log directories of one node: which steps there are, and that an interruption does no harm.
+
+    begin   the mark of a clean stop goes, so that whoever starts in between recovers what is half done
+    steps   logs that are there twice, copies on their way, each damaged log, meta.properties
+    end     the checkpoints are brought up to date with the logs, and the mark comes back
+
+Where a batch is lost and other brokers have replicas of the partition, nothing is mended: a replica that lacks what the
+others have would be believed once it leads. It has to be copied from them.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from fsck.checks.directory import DirectoryReport
+from fsck.checks.findings import Finding, FindingKind
+from fsck.checks.log import LogState, nothing
+from fsck.repairs.archive import Archive
+from fsck.repairs.checkpoints import read_offsets, write_changed
+from fsck.repairs.identities import Owner, plan_identities
+from fsck.repairs.log import LogLocation, LogStep
+from fsck.repairs.salvage import plan_salvage
+from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
+from protocol.errors import ApiError, DecodeError, StorageError
+from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
+from storage.checkpoints import (
+    CLEAN_SHUTDOWN,
+    CLEANER_OFFSET_CHECKPOINT,
+    LOG_START_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT,
+    REPLICATION_OFFSET_CHECKPOINT,
+    encode_clean_shutdown,
+)
+from storage.directory_names import DirectoryKind, marked_name, parse_name
+from storage.files import Files, ReadableFiles
+from storage.identity import read_meta_properties
+from storage.leftovers import foreign_among
+from storage.offset_index import RELATIVE_OFFSET_MAX
+
+CHECKPOINTS: Final = (
+    RECOVERY_POINT_CHECKPOINT,
+    LOG_START_OFFSET_CHECKPOINT,
+    REPLICATION_OFFSET_CHECKPOINT,
+    CLEANER_OFFSET_CHECKPOINT,
+)
+
+
+class ClusterInfo(NamedTuple):
+    """What the metadata log tells of the cluster, as far as a repair has to know it."""
+
+    topics: Mapping[str, Uuid] = {}
+    others: Mapping[TopicPartition, Sequence[int]] = {}
+    """Other brokers that have replicas of a partition."""
+    places: Mapping[TopicPartition, Uuid] = {}
+    """The directory of this node in which a partition belongs."""
+    registered: Mapping[int, Sequence[Uuid]] = {}
+    """The ids of the directories of each broker."""
+    node_id: int | None = None
+    """Whose directories these are."""
+    main_id: Uuid | None = None
+    """The id of the directory with the metadata log, by which the node votes."""
+    is_alone: bool = False
+    """Whether the node is a cluster by itself."""
+
+
+class Rename:
+    """Takes the folder of a log out of the way, under a name that says what has become of it."""
+
+    lost: Sequence[LostRecords] = ()
+    notes: Sequence[str] = ()
+    size = 0
+
+    def __init__(self, files: Files, directory: str, folder: str, new_name: str, why: str) -> None:
+        self.directory = directory
+        self.path = f"{directory}/{folder}"
+        self.text = f"{why}; it becomes {new_name}"
+        self._files = files
+        self._new_path = f"{directory}/{new_name}"
+
+    def run(self, archive: Archive) -> None:
+        self._files.rename(self.path, self._new_path)
+        self._files.sync_dir(self.directory)
+
+
+class CheckpointStep:
+    """Brings the checkpoints of a directory up to date with its logs. `repaired` is looked at when it runs."""
+
+    notes: Sequence[str] = ()
+
+    def __init__(
+        self,
+        files: Files,
+        directory: str,
+        ends: Mapping[TopicPartition, int],
+        repaired: Sequence[LogStep],
+        lost: Sequence[LostRecords],
+        aside: Collection[TopicPartition],
+        *,
+        is_clean: bool,
+    ) -> None:
+        """`ends` is where the logs of the directory end. What is `lost` are logs that are not there any more; others
+        are set `aside`."""
+        self.directory = directory
+        self.path = directory
+        self.lost = lost
+        self.text = "brings its checkpoints up to date"
+        self._files = files
+        self._ends = ends
+        self._gone = {*aside, *(each.topic_partition for each in lost)}
+        self._mended = repaired
+        self._is_clean = is_clean
+
+    @property
+    def size(self) -> int:
+        paths = [f"{self.directory}/{name}" for name in CHECKPOINTS]
+        return 2 * sum(self._files.file_size(path) for path in paths if self._files.exists(path))
+
+    def run(self, archive: Archive) -> None:
+        archive.keep(*CHECKPOINTS)
+        repaired = {each.topic_partition: each.offsets for each in self._mended if each.offsets is not None}
+        ends = {**self._ends, **{each: offsets[1] for each, offsets in repaired.items()}}
+        for name in CHECKPOINTS:
+            known, is_whole = read_offsets(self._files, f"{self.directory}/{name}")
+            changes: dict[TopicPartition, int | None] = {}
+            for each, offset in known.items():
+                end = ends.get(each)
+                if each in self._gone:
+                    changes[each] = None
+                elif end is not None and offset > end:
+                    changes[each] = end if name in (RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT) else None
+            if name == RECOVERY_POINT_CHECKPOINT:
+                changes.update({each: offsets[1] for each, offsets in repaired.items()})
+                if self._is_clean and not is_whole:
+                    changes.update(ends)
+            write_changed(self._files, self.directory, name, changes)
+
+
+class Plan(NamedTuple):
+    steps: Sequence[Step]
+    left: Sequence[UnrepairedDamage]
+
+
+def plan_repair(
+    files: Files,
+    reports: Mapping[str, DirectoryReport],
+    findings: Sequence[Finding],
+    cluster: ClusterInfo | None,
+    *,
+    new_uuid: Callable[[], Uuid],
+    now_ms: int,
+    is_only_replica: bool = False,
+) -> Plan:
+    """Say how to mend what a check has found, in the order in which it has to be done. Without a `cluster` nobody knows
+    whether other brokers have replicas, and no records are given up unless `is_only_replica` says that none has."""
+    planner = _Planner(files, reports, cluster, new_uuid, now_ms, is_only_replica=is_only_replica)
+    return planner.plan(findings)
+
+
+def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
+    """Return the logs, by log directory and folder, with files that Apache Kafka does not start with."""
+    return [
+        (path, folder)
+        for path in paths
+        for folder in files.list_dir(path)
+        if (name := parse_name(folder)) is not None
+        and name.kind is DirectoryKind.LOG
+        and name.topic_partition.topic != METADATA_TOPIC_NAME
+        and files.is_dir(f"{path}/{folder}")
+        and foreign_among(files.list_dir(f"{path}/{folder}"))
+    ]
+
+
+class _Planner:
+    def __init__(
+        self,
+        files: Files,
+        reports: Mapping[str, DirectoryReport],
+        cluster: ClusterInfo | None,
+        new_uuid: Callable[[], Uuid],
+        now_ms: int,
+        *,
+        is_only_replica: bool,
+    ) -> None:
+        self._files = files
+        self._reports = reports
+        self._cluster = cluster or ClusterInfo()
+        self._new_uuid = new_uuid
+        self._now_ms = now_ms
+        self._is_only_replica = is_only_replica
+        self._steps: list[Step] = []
+        self._left: list[UnrepairedDamage] = []
+        self._logs: dict[str, list[LogStep]] = defaultdict(list)
+        self._offsets = {
+            path: {name: read_offsets(files, f"{path}/{name}")[0] for name in CHECKPOINTS} for path in reports
+        }
+
+    def plan(self, findings: Sequence[Finding]) -> Plan:
+        found = [each for each in findings if each.kind is not FindingKind.NOTE]
+        aside = self._rename_duplicates()
+        damaged: dict[tuple[str, str], FindingKind] = {}
+        checkpoints = set()
+        for each in found:
+            directory = next((path for path in self._reports if each.path.startswith(f"{path}/")), None)
+            if directory is None:
+                continue
+            folder = each.path[len(directory) + 1 :].partition("/")[0]
+            if folder in CHECKPOINTS:
+                checkpoints.add(directory)
+            elif parse_name(folder) is not None and (directory, folder) not in aside:
+                is_damage = each.kind is FindingKind.DAMAGE or damaged.get((directory, folder)) is FindingKind.DAMAGE
+                damaged[directory, folder] = FindingKind.DAMAGE if is_damage else FindingKind.REPAIR
+        for directory, folder in foreign_folders(self._files, self._reports):
+            damaged.setdefault((directory, folder), FindingKind.DAMAGE)
+        for (directory, folder), kind in damaged.items():
+            self._plan_log(directory, folder, kind)
+        for path in self._reports:
+            self._plan_missing(path)
+        self._plan_identities()
+        for path, report in self._reports.items():
+            gone = [name for name in report.logs if (path, str(name)) in aside]
+            if path in checkpoints or self._logs[path] or gone:
+                self._plan_checkpoints(path, report, gone)
+        return Plan(self._steps, self._left)
+
+    def _rename_duplicates(self) -> set[tuple[str, str]]:
+        places: dict[TopicPartition, list[str]] = defaultdict(list)
+        for path, report in self._reports.items():
+            for name in report.logs:
+                places[name].append(path)
+        aside = set()
+        for name, paths in places.items():
+            if len(paths) < 2:
+                continue
+            kept = max(
+                paths, key=lambda path: (self._belongs_in(name, path), self._reports[path].logs[name].end_offset)
+            )
+            for path in paths:
+                if path != kept:
+                    aside.add((path, str(name)))
+                    new_name = marked_name(name, DirectoryKind.STRAY, self._new_uuid())
+                    why = (
+                        f"sets it aside: the same partition in {kept} is the one that the cluster uses or goes further"
+                    )
+                    self._steps.append(Rename(self._files, path, str(name), new_name, why))
+        return aside
+
+    def _belongs_in(self, name: TopicPartition, path: str) -> bool:
+        wanted = self._cluster.places.get(name)
+        with suppress(DecodeError):
+            properties = read_meta_properties(self._files, path)
+            return wanted is not None and properties is not None and properties.directory_id == wanted
+        return False
+
+    # logs
+
+    def _plan_log(self, directory: str, folder: str, kind: FindingKind) -> None:
+        name = parse_name(folder)
+        assert name is not None
+        topic_partition = name.topic_partition
+        if topic_partition.topic == METADATA_TOPIC_NAME:
+            return  # Others know what is in it.
+        if name.kind is DirectoryKind.FUTURE and any(topic_partition in each.logs for each in self._reports.values()):
+            if kind is FindingKind.DAMAGE:
+                new_name = marked_name(topic_partition, DirectoryKind.DELETE, self._new_uuid())
+                why = "removes this copy, which has to be made again"
+                self._steps.append(Rename(self._files, directory, folder, new_name, why))
+            return
+        offsets, report = self._offsets[directory], self._reports[directory]
+        state = LogState(
+            report.is_clean,
+            offsets[RECOVERY_POINT_CHECKPOINT].get(topic_partition, 0),
+            offsets[LOG_START_OFFSET_CHECKPOINT].get(topic_partition, 0),
+        )
+        location = LogLocation(directory, folder, topic_partition)
+        plan = None
+        if kind is FindingKind.DAMAGE or report.is_clean or self._is_sole(topic_partition):
+            # Else a crash has taken what followers fetch again, once a start has cut the log there.
+            end_offset = self._known_end(directory, topic_partition)
+            plan = plan_salvage(
+                self._files,
+                location.path,
+                end_offset,
+                is_end_exact=report.is_clean,
+                start_offset=state.log_start_offset,
+            )
+            # After a mere power cut such a start is right, and without it deleted records would be back.
+            if state.log_start_offset > plan.end_offset and (kind is FindingKind.DAMAGE or report.is_clean):
+                state = state._replace(log_start_offset=0)
+            if plan.lost and not self._is_sole(topic_partition):
+                self._leave_to_others(location)
+                return
+        topic_id = self._cluster.topics.get(topic_partition.topic)
+        step = LogStep(self._files, location, state, plan, topic_id=topic_id, now_ms=self._now_ms)
+        self._steps.append(step)
+        self._logs[directory].append(step)
+
+    def _known_end(self, directory: str, name: TopicPartition) -> int | None:
+        """Return where the log ended at least, as checkpoints tell."""
+        log = self._reports[directory].logs.get(name)
+        # A number that is far off is the one that is damaged.
+        begins = log.end_offset if log else self._offsets[directory][LOG_START_OFFSET_CHECKPOINT].get(name, 0)
+        limit = begins + RELATIVE_OFFSET_MAX
+        checkpoints = (RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT)
+        known = [self._offsets[directory][checkpoint].get(name, 0) for checkpoint in checkpoints]
+        return max((each for each in known if 0 < each <= limit), default=None)
+
+    def _is_sole(self, name: TopicPartition) -> bool:
+        """Whether no other broker has a replica."""
+        others = self._cluster.others.get(name)
+        return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
+
+    def _leave_to_others(self, location: LogLocation) -> None:
+        """Leave a log alone whose lost records other brokers may have."""
+        others = self._cluster.others.get(location.topic_partition)
+        if others is None:
+            problem = "records are damaged, and it is not known here whether other brokers have replicas"
+            remedy = (
+                f"name the directory with {METADATA_TOPIC_NAME}-0 as well; or, if no other broker has them, add"
+                " --only-replica"
+            )
+            self._left.append(UnrepairedDamage(location.path, problem, remedy))
+            return
+        nodes = ", ".join(map(str, others))
+        paths = shlex.join([location.path, f"{location.directory}/{CLEAN_SHUTDOWN}"])
+        topic = location.topic_partition.topic
+        remedy = (
+            f"if `barnabas kafka-topics --bootstrap-server HOST:PORT --describe --topic {topic}` shows one of them in"
+            f" the Isr, delete this replica with `rm -rf {paths}`, and the next start copies it; if not, repair it here"
+            " with --only-replica"
+        )
+        self._left.append(
+            UnrepairedDamage(location.path, f"records are damaged that brokers {nodes} should have", remedy)
+        )
+
+    def _plan_missing(self, directory: str) -> None:
+        """Make the folders anew that are gone, so that no offset is given twice. Where other brokers have replicas, the
+        next start does it, and copies the records."""
+        for lost in self._lost_logs(directory, self._reports[directory]):
+            name = lost.topic_partition
+            if name.topic in self._cluster.topics and self._is_sole(name) and self._known_end(directory, name):
+                self._plan_log(directory, str(name), FindingKind.DAMAGE)
+
+    def _lost_logs(self, path: str, report: DirectoryReport) -> list[LostRecords]:
+        """Return the logs whose folders are gone."""
+        there = {parsed.topic_partition for each in self._files.list_dir(path) if (parsed := parse_name(each))}
+        there.update(name for each in self._reports.values() for name in each.logs)
+        starts = self._offsets[path][LOG_START_OFFSET_CHECKPOINT]
+        return [
+            LostRecords(name, starts.get(name, 0), offset - 1)
+            for name, offset in self._offsets[path][RECOVERY_POINT_CHECKPOINT].items()
+            if offset > 0 and name not in there and (report.is_clean or name in report.missing)
+        ]
+
+    def _plan_checkpoints(self, path: str, report: DirectoryReport, gone: Collection[TopicPartition]) -> None:
+        planned = {each.topic_partition for each in self._logs[path]}
+        lost = [each for each in self._lost_logs(path, report) if each.topic_partition not in planned]
+        ends = {name: log.end_offset for name, log in report.logs.items()}
+        step = CheckpointStep(self._files, path, ends, self._logs[path], lost, gone, is_clean=report.is_clean)
+        self._steps.append(step)
+
+    # identities
+
+    def _plan_identities(self) -> None:
+        metadata = f"{METADATA_TOPIC_NAME}-0"
+        main = next((path for path in self._reports if self._files.is_dir(f"{path}/{metadata}")), None)
+        steps, left = plan_identities(
+            self._files,
+            list(self._reports),
+            Owner(self._cluster.node_id, self._cluster.registered, main, self._cluster.main_id, self._cluster.is_alone),
+            new_uuid=self._new_uuid,
+        )
+        self._steps += steps
+        self._left += left
+
+
+def run_repair(
+    files: Files, steps: Sequence[Step], archives: Mapping[str, Archive], on_step: Callable[[Step], None] = nothing
+) -> list[UnrepairedDamage]:
+    """Do the steps, and return those that failed. A step that fails leaves what it has not mended as it was."""
+    marks: dict[str, bytes] = {}
+    failed = []
+    has_lost = False
+    for step in steps:
+        archive = archives[step.directory]
+        try:
+            if step.directory not in marks:
+                marks[step.directory] = _remove_clean_shutdown_file(files, step.directory, archive)
+            step.run(archive)
+        except (OSError, StorageError, ApiError, DecodeError) as error:
+            failed.append(_failed(step.path, error))
+        else:
+            has_lost = has_lost or bool(step.lost)
+            on_step(step)
+    for directory, mark in marks.items():
+        if mark:
+            # The broker's epoch in it tells the cluster that all replicas here are whole (KIP-966).
+            path = f"{directory}/{CLEAN_SHUTDOWN}"
+            try:
+                files.write_atomically(path, encode_clean_shutdown(-1) if has_lost else mark)
+            except OSError as error:
+                failed.append(_failed(path, error))
+    return failed
+
+
+def _failed(path: str, error: Exception) -> UnrepairedDamage:
+    return UnrepairedDamage(path, f"it could not be repaired: {error}", "remove the cause, and repair it again")
+
+
+def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) -> bytes:
+    """Remove the mark of a clean stop, so that whoever starts the node in between recovers what is half done."""
+    path = f"{directory}/{CLEAN_SHUTDOWN}"
+    if not files.exists(path):
+        return b""
+    archive.keep(CLEAN_SHUTDOWN)
+    mark = files.read_bytes(path)
+    files.remove(path)
+    files.sync_dir(directory)
+    return mark or b"{}"

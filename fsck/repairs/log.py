@@ -1,0 +1,242 @@
+"""Mends one log: writes damaged segments anew, then has the whole log recovered, as after a crash.
+
+An interrupted repair leaves a log that can be repaired again. First segments are replaced, one by one, each as a whole
+and without its indexes; meanwhile the recovery point stays, so that no start cuts the log at damage that is still
+there. Then the recovery point goes, and whoever comes next, a repair or a start, makes the rest anew.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from fsck.checks.log import LogState
+from fsck.repairs.archive import Archive, copy
+from fsck.repairs.checkpoints import write_changed
+from fsck.repairs.salvage import LogPlan, SegmentPlan, damaged_swaps, plan_salvage
+from fsck.repairs.steps import LostRecords
+from protocol.errors import DecodeError
+from protocol.ids import TopicPartition, Uuid
+from protocol.records.batch import NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_ID
+from protocol.records.builder import COVERED, seal
+from storage.checkpoints import (
+    LEADER_EPOCH_CHECKPOINT,
+    PARTITION_METADATA,
+    RECOVERY_POINT_CHECKPOINT,
+    decode_partition_metadata,
+)
+from storage.files import Files, make_dirs_durably
+from storage.leftovers import foreign_among, leftovers_among, segment_files, tidy
+from storage.log import Log
+from storage.log_config import LogConfig
+from storage.producer_snapshot import SUFFIX as SNAPSHOT
+from storage.segment import INDEX, LOG, SWAP, TIME_INDEX, TRANSACTION_INDEX, file_name
+from storage.time_index import NO_TIMESTAMP
+
+_BESIDE: Final = (INDEX, TIME_INDEX, TRANSACTION_INDEX, SNAPSHOT)
+_UNFINISHED: Final = ".tmp"
+# Nothing is deleted or compacted here. That the log is said to be compacted lets any offsets be missing.
+_CONFIG: Final = LogConfig(is_compacted=True)
+
+
+class LogLocation(NamedTuple):
+    """Where a log is."""
+
+    directory: str
+    folder: str
+    topic_partition: TopicPartition
+
+    @property
+    def path(self) -> str:
+        return f"{self.directory}/{self.folder}"
+
+
+class LogStep:
+    """The repair of one log; see the module. `plan` is None where the next start would do all that is needed: then this
+    does the same."""
+
+    notes: Sequence[str] = ()
+
+    def __init__(
+        self,
+        files: Files,
+        location: LogLocation,
+        state: LogState,
+        plan: LogPlan | None,
+        *,
+        topic_id: Uuid | None,
+        now_ms: int,
+    ) -> None:
+        """`topic_id` is for a log that has lost its own."""
+        self.directory = location.directory
+        self.path = location.path
+        self.topic_partition = location.topic_partition
+        self._files = files
+        self._folder = location.folder
+        self._state = state
+        self._plan = plan
+        self._topic_id = topic_id
+        self._now_ms = now_ms
+        self.offsets: tuple[int, int] | None = None
+        """Where the log begins and ends, once it is mended."""
+
+    @property
+    def lost(self) -> Sequence[LostRecords]:
+        lost = () if self._plan is None else self._plan.lost
+        return [LostRecords(self.topic_partition, *offsets) for offsets in lost]
+
+    @property
+    def text(self) -> str:
+        plan = self._plan
+        if plan is None:
+            return "makes the repairs of the next start"
+        if not plan.is_changed:
+            return "writes its indexes and other files again"
+        if not plan.segments and not plan.removed:
+            return "begins it again behind the lost records"
+        count = sum(segment.is_changed for segment in plan.segments) + len(plan.removed)
+        return f"writes {count} of {len(plan.segments) + len(plan.removed)} segments again, with their indexes"
+
+    @property
+    def size(self) -> int:
+        path = f"{self.directory}/{self._folder}"
+        names = self._files.list_dir(path) if self._files.is_dir(path) else []
+        kept = sum(self._files.file_size(f"{path}/{name}") for name in self._changed(names))
+        written = sum(each.new_size for each in self._plan.segments if each.is_changed) if self._plan else 0
+        return kept + written
+
+    def _changed(self, names: Iterable[str]) -> list[str]:
+        """Return the files that are to be changed or removed."""
+        changed = {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA}
+        changed.update(file_name(base, suffix) for base, suffix in segment_files(names) if suffix in _BESIDE)
+        if self._plan is None:
+            changed.update(self._cut_by_a_start)
+        else:
+            changed.update(each.name for each in self._plan.segments if each.is_changed)
+            changed.update(name for name, _ in self._plan.removed)
+            changed.update(foreign_among(names), (each for each in names if each.endswith(SWAP)))
+        return sorted(changed.intersection(names))
+
+    @cached_property
+    def _cut_by_a_start(self) -> list[str]:
+        """The segments that a start cuts, or removes, where the batches end."""
+        plan = plan_salvage(self._files, self.path)
+        return [*(each.name for each in plan.segments if each.is_changed), *(name for name, _ in plan.removed)]
+
+    def run(self, archive: Archive) -> None:
+        files, path, plan = self._files, self.path, self._plan
+        make_dirs_durably(files, path)
+        names = files.list_dir(path)
+        archive.keep(*(f"{self._folder}/{name}" for name in self._changed(names)))
+        self._drop_bad_topic_id()
+        state = self._state
+        if plan is not None:
+            leftovers = leftovers_among(files, path, names)
+            if leftovers and not damaged_swaps(files, path, names):
+                tidy(files, path)
+                plan = plan_salvage(files, path, plan.end_offset, is_end_exact=True)
+            self._replace_segments(plan)
+            self._remove(set(leftovers).intersection(files.list_dir(path)))
+            write_changed(files, self.directory, RECOVERY_POINT_CHECKPOINT, {self.topic_partition: None})
+            names = files.list_dir(path)
+            self._remove({*foreign_among(names), *(file_name(*each) for each in _beside(names))})
+            state = LogState(is_clean=False, recovery_point=0, log_start_offset=state.log_start_offset)
+        log = Log.open(
+            files,
+            path,
+            self.topic_partition,
+            _CONFIG,
+            now_ms=self._now_ms,
+            recovery_point=state.recovery_point,
+            log_start_offset=state.log_start_offset,
+            clean_shutdown=state.is_clean,
+            topic_id=None if files.exists(f"{path}/{PARTITION_METADATA}") else self._topic_id,
+        )
+        self.offsets = log.log_start_offset, log.log_end_offset
+        log.close(self._now_ms)
+        files.sync_dir(path)
+
+    def _drop_bad_topic_id(self) -> None:
+        path = f"{self.path}/{PARTITION_METADATA}"
+        try:
+            if self._files.exists(path):
+                decode_partition_metadata(self._files.read_bytes(path))
+        except DecodeError:
+            self._remove([PARTITION_METADATA])
+
+    def _remove(self, names: Iterable[str]) -> None:
+        for name in names:
+            self._files.remove(f"{self.path}/{name}")
+        self._files.sync_dir(self.path)
+
+    # segments
+
+    def _replace_segments(self, plan: LogPlan) -> None:
+        files, path = self._files, self.path
+        for name in files.list_dir(path):
+            if name.endswith(LOG + _UNFINISHED):
+                files.remove(f"{path}/{name}")  # An earlier repair was interrupted here.
+        new_names = {segment.new_name for segment in plan.segments}
+        for segment in _out_of_the_way(files, path, plan.segments):
+            if segment.is_changed:
+                self._replace(segment)
+        if plan.kept_up_to < plan.end_offset:
+            name = file_name(plan.kept_up_to, LOG)
+            new_names.add(name)
+            files.write_atomically(f"{path}/{name}", _empty_batch(plan.kept_up_to, plan.end_offset - 1))
+        old_names = [*(segment.name for segment in plan.segments), *(name for name, _ in plan.removed)]
+        there = set(files.list_dir(path))
+        self._remove(name for name in old_names if name not in new_names and name in there)
+
+    def _replace(self, segment: SegmentPlan) -> None:
+        files, source = self._files, f"{self.path}/{segment.name}"
+        target = f"{self.path}/{segment.new_name}"
+        try:
+            self._write(segment, source, target + _UNFINISHED)
+        except OSError:
+            files.remove(target + _UNFINISHED)  # Others may need the room.
+            raise
+        # Where batches have no time, that of the file says when they are old enough to go.
+        files.set_modified_ms(target + _UNFINISHED, files.modified_ms(source))
+        names = files.list_dir(self.path)
+        self._remove(file_name(*each) for each in _beside(names) if each[0] == segment.base_offset)
+        files.rename(target + _UNFINISHED, target)
+        files.sync_dir(self.path)
+
+    def _write(self, segment: SegmentPlan, source: str, target: str) -> None:
+        old, new = self._files.open(source), self._files.open(target, create=True)
+        position = 0
+        for start, end in segment.pieces:
+            copy(old, start, end, new, position)
+            for at, data in segment.edits:
+                if start <= at < end:
+                    new.pwritev([data], position + at - start)
+            position += end - start
+        new.sync()
+        new.close()
+
+
+def _empty_batch(first_offset: int, last_offset: int) -> bytes:
+    """Return a batch without records, as compaction leaves them. Consumers pass over its offsets; without it, those at
+    the end of a log would wait there for the next record."""
+    covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
+    return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
+
+
+def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
+    """Rename files whose names others shall have. Under a name without leading zeros a repair finds them as well."""
+    wanted = {segment.new_name for segment in segments}
+    found = []
+    for segment in segments:
+        if segment.name != segment.new_name and segment.name in wanted:
+            name = f"{segment.base_offset}{LOG}"
+            files.rename(f"{path}/{segment.name}", f"{path}/{name}")
+            segment = segment._replace(name=name)
+        found.append(segment)
+    files.sync_dir(path)
+    return found
+
+
+def _beside(names: Iterable[str]) -> list[tuple[int, str]]:
+    return [each for each in segment_files(names) if each[1] in _BESIDE]

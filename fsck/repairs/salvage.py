@@ -1,0 +1,345 @@
+"""What can be saved of the batches of a log, which may be damaged anywhere; nothing is written here.
+
+The checksum of a batch covers neither its offset nor its length, its format or its leader epoch. But the batches around
+it tell all of them, so one that is damaged only there stays. Any other damaged batch is given up, and the offsets that
+nobody can read any more are told. Those behind it stay where they are: offsets may be missing in any log.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import islice, zip_longest
+from typing import Final, NamedTuple
+
+from fsck.checks.chain import BatchChain, DamagedRange
+from fsck.checks.contents import problem_with_records
+from fsck.checks.epochs import LEAP_MAX
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.layout import find_segments
+from fsck.checks.log import nothing
+from fsck.checks.segment import has_entries
+from protocol.records.batch import (
+    ATTRIBUTES_POSITION,
+    CURRENT_MAGIC,
+    HEADER_BYTES,
+    LOG_OVERHEAD_BYTES,
+    RecordBatch,
+)
+from protocol.records.crc import crc32c
+from storage.files import File, ReadableFiles
+from storage.leftovers import finished_among, leftovers_among
+from storage.segment import LOG, SWAP, file_name
+
+WHOLE_BATCH_BYTES_MAX: Final = 128 << 20
+_EPOCH_POSITION: Final = 12
+_MISNAMED: Final = re.compile(r"\d{1,19}\.log", re.ASCII)
+_NO_EPOCH: Final = -1
+
+
+class LostRange(NamedTuple):
+    """Offsets whose records cannot be read any more."""
+
+    first_offset: int
+    last_offset: int | None
+    """None: nobody knows where the log ended."""
+
+
+class SegmentPlan(NamedTuple):
+    name: str
+    """The file as it is called now."""
+    base_offset: int
+    size: int
+    pieces: Sequence[tuple[int, int]]
+    """The parts of the file that stay: where they begin and end."""
+    edits: Sequence[tuple[int, bytes]]
+    """What is wrong in these parts: positions in the file as it is, and the right bytes."""
+
+    @property
+    def new_name(self) -> str:
+        return file_name(self.base_offset, LOG)
+
+    @property
+    def new_size(self) -> int:
+        return sum(end - start for start, end in self.pieces)
+
+    @property
+    def is_changed(self) -> bool:
+        return bool(self.edits) or self.new_size != self.size or self.name != self.new_name
+
+
+class LogPlan(NamedTuple):
+    segments: Sequence[SegmentPlan]
+    removed: Sequence[tuple[str, int]]
+    """Files of batches from which nothing is kept, and their sizes."""
+    lost: Sequence[LostRange]
+    kept_up_to: int
+    """The offset behind the last batch that stays."""
+    end_offset: int
+    """Where the log ended. It has to end there again, so that no offset is given twice."""
+
+    @property
+    def is_changed(self) -> bool:
+        is_shorter = self.kept_up_to < self.end_offset
+        return bool(self.removed) or is_shorter or any(segment.is_changed for segment in self.segments)
+
+
+class _Source(NamedTuple):
+    """A file of batches. One that is missing has no name."""
+
+    first_offset: int
+    name: str
+    is_emptied: bool = False
+    """Whether it has had batches, and is empty."""
+
+
+class _EpochRun(NamedTuple):
+    """Batches of one leader epoch, one behind the other."""
+
+    epoch: int
+    batches: int
+    source: int
+    position: int
+    """Where the first of them is."""
+
+
+def plan_salvage(
+    files: ReadableFiles,
+    directory: str,
+    end_offset: int | None = None,
+    *,
+    is_end_exact: bool = False,
+    start_offset: int = 0,
+) -> LogPlan:
+    """Say what stays of the log in a directory. `end_offset` is where it ended at least, if that is known.
+    `is_end_exact` says that nothing was behind it. `start_offset` is where a log began of which no file is left."""
+    return _Salvage(files, directory, end_offset, is_end_exact=is_end_exact, start_offset=start_offset).run()
+
+
+class _Salvage:
+    def __init__(
+        self,
+        files: ReadableFiles,
+        directory: str,
+        end_offset: int | None,
+        *,
+        is_end_exact: bool,
+        start_offset: int,
+    ) -> None:
+        self._files = files
+        self._directory = directory
+        self._end_offset = end_offset
+        self._exact_end = end_offset if is_end_exact else None
+        self._sources = _find_sources(files, directory)
+        self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
+        """The offset behind all that has been kept or is known to be lost."""
+        self._kept_up_to = self._next_offset
+        self._lost: list[LostRange] = []
+        self._broken: list[DamagedRange] = []
+        """Parts that wait for the next sound batch, which tells what is missing between."""
+        self._pieces: list[tuple[int, int]] = []
+        self._first_offset: int | None = None
+        """That of the first batch which stays of the current file."""
+        self._edits: list[list[tuple[int, bytes]]] = [[] for _ in self._sources]
+        self._runs: list[_EpochRun] = []
+
+    def run(self) -> LogPlan:
+        plans: list[SegmentPlan | None] = []
+        removed = []
+        for number, source in enumerate(self._sources):
+            following = self._sources[number + 1].first_offset if number + 1 < len(self._sources) else self._exact_end
+            if not source.name:
+                self._lose(source.first_offset, self._known_end(following))
+                plans.append(None)
+                continue
+            size = self._files.file_size(f"{self._directory}/{source.name}")
+            plan = self._read(number, source, size, following)
+            if plan is None:
+                removed.append((source.name, size))
+            plans.append(plan)
+        self._repair_epochs()
+        if self._end_offset is not None:
+            self._lose(self._next_offset, self._end_offset)
+        segments = [plan for plan in plans if plan is not None]
+        end_offset = max(self._next_offset, self._kept_up_to)
+        return LogPlan(segments, removed, _merge_ranges(self._lost), self._kept_up_to, end_offset)
+
+    def _read(self, number: int, source: _Source, size: int, following: int | None) -> SegmentPlan | None:
+        """Go through one file. Returns None if nothing of it stays."""
+        if size == 0:
+            is_end = number + 1 == len(self._sources) and source.first_offset >= self._next_offset
+            if source.is_emptied:
+                self._lose(source.first_offset, self._known_end(following))
+            return SegmentPlan(source.name, source.first_offset, 0, [], []) if is_end else None
+        self._pieces, self._first_offset = [], None
+        file = self._files.open(f"{self._directory}/{source.name}")
+        starts_at = max(source.first_offset, self._kept_up_to)
+        for found in BatchChain(file, size, self._next_offset, following):
+            if isinstance(found, DamagedRange):
+                self._broken.append(found)
+                continue
+            problem = problem_with_records(found)
+            if problem is not None and problem[0] is FindingKind.DAMAGE:
+                end = found.position + found.size
+                self._broken.append(DamagedRange(found.position, end, found.base_offset, problem[1]))
+                continue
+            self._settle(number, file, found.base_offset)
+            self._keep(number, found)
+        self._settle(number, file, self._known_end(following))
+        if self._first_offset is None:
+            return None
+        base_offset = min(starts_at, self._first_offset)
+        return SegmentPlan(source.name, base_offset, size, self._pieces, self._edits[number])
+
+    def _known_end(self, following: int | None) -> int | None:
+        """Return where the records of a file ended: where the next one begins, or else the log ended at least."""
+        if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
+            return self._end_offset
+        return following
+
+    def _keep(self, number: int, batch: RecordBatch) -> None:
+        end = batch.position + batch.size
+        if self._pieces and self._pieces[-1][1] == batch.position:
+            self._pieces[-1] = (self._pieces[-1][0], end)
+        else:
+            self._pieces.append((batch.position, end))
+        if self._first_offset is None:
+            self._first_offset = batch.base_offset
+        self._next_offset = self._kept_up_to = batch.next_offset
+        epoch = batch.partition_leader_epoch
+        if self._runs and self._runs[-1].epoch == epoch:
+            self._runs[-1] = self._runs[-1]._replace(batches=self._runs[-1].batches + 1)
+        elif epoch != _NO_EPOCH:
+            self._runs.append(_EpochRun(epoch, 1, number, batch.position))
+
+    # damaged parts
+
+    def _settle(self, number: int, file: File, following: int | None) -> None:
+        """Decide about the damaged parts before a batch that is sound, or before the end of a file."""
+        broken, self._broken = self._broken, []
+        if not broken:
+            return
+        if len(broken) == 1:
+            batch, may_be_new = _restore_batch(file, broken[0], self._next_offset, following)
+            if batch is not None:
+                head = bytes(batch.buffer[: _EPOCH_POSITION + 5])
+                self._edits[number].append((batch.position, head))
+                self._keep(number, batch)
+                return
+            if following is None and not may_be_new:
+                return
+        self._lose(self._next_offset, following)
+
+    def _lose(self, first_offset: int, following: int | None) -> None:
+        first_offset = max(first_offset, self._next_offset)
+        if following is None:
+            self._lost.append(LostRange(first_offset, None))
+        elif first_offset < following:
+            self._lost.append(LostRange(first_offset, following - 1))
+            self._next_offset = following
+
+    # leader epochs
+
+    def _repair_epochs(self) -> None:
+        """Epochs never fall in a log, so a single batch that stands out has a damaged one."""
+        before = _NO_EPOCH
+        for run, following in zip_longest(self._runs, self._runs[1:]):
+            after = None if following is None else following.epoch
+            leaps = run.epoch > after if after is not None else _NO_EPOCH < before < run.epoch - LEAP_MAX
+            if run.batches == 1 and (run.epoch < before or leaps):
+                epoch = before if before != _NO_EPOCH or after is None else after
+                self._edits[run.source].append((run.position + _EPOCH_POSITION, epoch.to_bytes(4, "big", signed=True)))
+            else:
+                before = max(before, run.epoch)
+
+
+def _restore_batch(
+    file: File, broken: DamagedRange, first_offset: int, following: int | None
+) -> tuple[RecordBatch | None, bool]:
+    """Return the batch that a damaged part is, if only that is damaged which its checksum does not cover; and whether
+    records that stand nowhere else may be in it."""
+    size = broken.end - broken.position
+    if not HEADER_BYTES <= size <= WHOLE_BATCH_BYTES_MAX:
+        return None, True
+    data = bytearray(file.pread(size, broken.position))
+    data[8:LOG_OVERHEAD_BYTES] = (size - LOG_OVERHEAD_BYTES).to_bytes(4, "big")
+    data[16] = CURRENT_MAGIC
+    batch = RecordBatch(memoryview(data), broken.position)
+    if crc32c(memoryview(data)[ATTRIBUTES_POSITION:]) != batch.crc or problem_with_records(batch) is not None:
+        return None, True
+    if first_offset <= batch.base_offset and (
+        batch.base_offset == first_offset if following is None else batch.next_offset <= following
+    ):
+        return batch, True
+    if following is not None and following - first_offset == batch.last_offset_delta + 1:
+        data[:8] = first_offset.to_bytes(8, "big")
+        return RecordBatch(memoryview(data), broken.position), True
+    return None, batch.base_offset >= first_offset
+
+
+def _merge_ranges(lost: Sequence[LostRange]) -> list[LostRange]:
+    joined: list[LostRange] = []
+    for each in lost:
+        if joined and joined[-1].last_offset is not None and joined[-1].last_offset + 1 >= each.first_offset:
+            joined[-1] = LostRange(joined[-1].first_offset, each.last_offset)
+        else:
+            joined.append(each)
+    return joined
+
+
+# which files there are
+
+
+def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
+    """Return the files with batches in the order of what is in them, whatever their names say."""
+    if not files.is_dir(directory):
+        return []
+    names = files.list_dir(directory)
+    damaged = damaged_swaps(files, directory, names)
+    if damaged:
+        # Neither they nor what they were to replace is whole for certain. All together they are.
+        names = [name for name in names if not name.endswith(SWAP)]
+    segments = find_segments(files, directory, names, Findings(nothing))
+    found = []
+    for segment, following in zip_longest(segments, segments[1:]):
+        name = segment.names.get(LOG, "")
+        begins = _begins_at(files, directory, name) if name else None
+        end = 2**63 if following is None else following.base_offset
+        is_right = begins is None or segment.base_offset <= begins < end
+        is_emptied = (
+            bool(name) and not files.file_size(f"{directory}/{name}") and has_entries(files, directory, segment)
+        )
+        offset = segment.base_offset if is_right or begins is None else begins
+        found.append(_Source(offset, name, is_emptied))
+    for name in [*damaged, *filter(_MISNAMED.fullmatch, names)]:
+        begins = None if files.is_dir(f"{directory}/{name}") else _begins_at(files, directory, name)
+        if begins is not None:
+            found.append(_Source(begins, name))
+    return sorted(found, key=lambda source: source.first_offset)
+
+
+def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
+    """Return the files of batches that are to replace others, if one of them is damaged."""
+    swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
+    return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []
+
+
+def _is_damaged(files: ReadableFiles, path: str, base_offset: int) -> bool:
+    return any(
+        isinstance(found, DamagedRange)
+        for found in BatchChain(files.open(path), files.file_size(path), base_offset, None)
+    )
+
+
+def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
+    """Return the offset of the first batch; None if there is none. A single one may be wrong, so the next two have a
+    say."""
+    path = f"{directory}/{name}"
+    offsets = list(islice(_offsets(files.open(path), files.file_size(path)), 3))
+    return sorted(offsets)[len(offsets) // 2] if offsets != sorted(offsets) else offsets[0] if offsets else None
+
+
+def _offsets(file: File, size: int) -> Iterator[int]:
+    for found in BatchChain(file, size, 0, None):
+        if isinstance(found, RecordBatch):
+            yield found.base_offset

@@ -1,0 +1,26 @@
+"""Reading records for an output that somebody reads."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from commands.records.read_loop import ReadLoop
+
+
+def test_it_ends_when_nobody_reads_on_though_no_record_comes() -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    reading = ReadLoop({"bootstrap.servers": "127.0.0.1:1", "group.id": "readers"}, timeout_s=20)
+    with os.fdopen(writer, "wb") as output, pytest.raises(BrokenPipeError):
+        reading.run(output)
+    reading.close()
+
+
+def test_it_goes_on_while_somebody_reads() -> None:
+    reader, writer = os.pipe()
+    reading = ReadLoop({"bootstrap.servers": "127.0.0.1:1", "group.id": "readers"}, timeout_s=0.3)
+    with os.fdopen(reader, "rb"), os.fdopen(writer, "wb") as output:
+        reading.run(output)
+    reading.close()
