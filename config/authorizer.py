@@ -18,7 +18,9 @@ SUPER_USERS: Final = "super.users"
 ALLOW_EVERYONE: Final = "allow.everyone.if.no.acl.found"
 STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-_OF_ZOOKEEPER: Final = frozenset({"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"})
+_ZOOKEEPER_AUTHORIZERS: Final = frozenset(
+    {"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
+)
 """The authorizers of Kafka's releases with ZooKeeper, where their ACLs lay."""
 _ANOTHER_USER: Final = re.compile(r"[,\s]\s*User:")
 
@@ -43,14 +45,14 @@ def refusal(config: NodeConfig) -> str | None:
         return None
     if name == STANDARD:
         return "everyone who can connect can do everything"
-    if name in _OF_ZOOKEEPER:
+    if name in _ZOOKEEPER_AUTHORIZERS:
         return f"{name} had its ACLs in ZooKeeper. Write {CLASS}={STANDARD}, which has them in the cluster's metadata"
     return f"Java classes are not loaded, and {name} would not decide who may do what. {CLASS}={STANDARD} is served"
 
 
 def successor(name: str) -> str:
     """Returns the authorizer that has in the metadata what this one had in ZooKeeper; any other stays."""
-    return STANDARD if name in _OF_ZOOKEEPER else name
+    return STANDARD if name in _ZOOKEEPER_AUTHORIZERS else name
 
 
 def problems(config: NodeConfig) -> Iterator[str]:

@@ -79,7 +79,7 @@ _POOLS = (
 )
 
 
-def is_of_stores(name: str) -> bool:
+def is_store_key(name: str) -> bool:
     """Tells whether a key names keys or certificates of a listener."""
     return name.startswith("listener.name.") and name.endswith(tuple(STORE_KEYS))
 
@@ -93,7 +93,7 @@ def find_broker_key(name: str) -> ConfigKey | None:
     return DYNAMIC_ONLY_BROKER_KEYS.get(name) or find_key(name)
 
 
-def layered(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[str, str]:
+def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[str, str]:
     """Returns the texts that are in force with dynamic layers above the static ones, the last on top."""
     texts = dict(static)
     for layer in layers:
@@ -116,7 +116,7 @@ def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str
     return bounded
 
 
-def usable(settings: Mapping[str, str], *, is_cluster_default: bool) -> dict[str, str]:
+def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) -> dict[str, str]:
     """Returns the stored settings that this broker can use.
 
     Names that nobody knows stay, and are shown without their value."""

@@ -16,7 +16,7 @@ PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 
 
-def obstacle(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:
+def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:
     """Returns the reason why a topic takes no dead letters. `is_enabled` is None for a topic that does not exist."""
     if not name:
         return f"{TOPIC_NAME} is empty"

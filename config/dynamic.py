@@ -20,9 +20,9 @@ from config.broker_changes import (
     alternatives,
     check_key,
     find_broker_key,
-    layered,
+    merge_layers,
     problems_of_change,
-    usable,
+    usable_settings,
     within_bounds,
 )
 from config.checks import find_key, relation_problems
@@ -159,11 +159,11 @@ class ConfigLayers:
     ) -> None:
         """Leaves out the dynamic values that cannot be used. Raises ConfigError if the others contradict each other."""
         self.static = static
-        self.cluster_default = usable(cluster_default or {}, is_cluster_default=True)
-        self.broker = usable(broker or {}, is_cluster_default=False)
+        self.cluster_default = usable_settings(cluster_default or {}, is_cluster_default=True)
+        self.broker = usable_settings(broker or {}, is_cluster_default=False)
         self.effective = static
         if self.cluster_default or self.broker:
-            texts = layered(static.original, self.cluster_default, self.broker)
+            texts = merge_layers(static.original, self.cluster_default, self.broker)
             self.effective = static.reconfigured(within_bounds(static, texts))
             _raise_all(relation_problems(self.effective))
         self._topic_defaults = topic_defaults(self.effective)
@@ -207,7 +207,7 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that other dynamic settings, for this broker or for all, would make."""
         wanted = (settings, self.broker) if is_cluster_default else (self.cluster_default, settings)
-        return self.static.reconfigured(layered(self.static.original, *wanted))
+        return self.static.reconfigured(merge_layers(self.static.original, *wanted))
 
     def check_group(self, overrides: Mapping[str, str]) -> None:
         """Raises ConfigError unless a group may set all of these together, within the broker's bounds."""
@@ -260,7 +260,7 @@ class ConfigLayers:
 
     def describe_topic(self, overrides: Mapping[str, str], names: Iterable[str] | None = None) -> list[ConfigEntry]:
         entries: list[ConfigEntry] = []
-        for key in _chosen(TOPIC_KEYS, names, overrides):
+        for key in _select_keys(TOPIC_KEYS, names, overrides):
             entry = self._topic_entries[key.name]
             if key.name in overrides:
                 value = format_value(_parsed_or(key, overrides[key.name], self._topic_defaults[key.name]))
@@ -283,23 +283,23 @@ class ConfigLayers:
     def describe_broker(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
         """Returns what is in force on this broker, with the keys of its listeners, and with keys that were set and
         nobody knows."""
-        texts = layered(self.static.original, self.cluster_default, self.broker)
+        texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         keys = {**BROKER_KEYS, **{name: _broker_key(name) for name in texts}}
-        return [self._describe_broker_key(key) for key in _chosen(keys, names, texts)]
+        return [self._describe_broker_key(key) for key in _select_keys(keys, names, texts)]
 
     def describe_cluster_default(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
         """Returns what is set dynamically for all brokers, and nothing else."""
         keys = {name: _broker_key(name) for name in self.cluster_default}
         source = ConfigSource.DYNAMIC_DEFAULT_BROKER
         entries: list[ConfigEntry] = []
-        for key in _chosen(keys, names, self.cluster_default):
+        for key in _select_keys(keys, names, self.cluster_default):
             value = None if key.is_sensitive else self.cluster_default[key.name]
             entries.append(ConfigEntry(key, value, source, key.is_read_only, [EntrySynonym(key.name, value, source)]))
         return entries
 
     def describe_group(self, overrides: Mapping[str, str], names: Iterable[str] | None = None) -> list[ConfigEntry]:
         entries: list[ConfigEntry] = []
-        for key in _chosen(GROUP_KEYS, names, overrides):
+        for key in _select_keys(GROUP_KEYS, names, overrides):
             default = self._group_default(key.name)
             if key.name in _GROUP_KEYS_ALONE:
                 chain = [EntrySynonym(key.name, format_value(default), ConfigSource.DEFAULT)]
@@ -315,7 +315,7 @@ class ConfigLayers:
     @staticmethod
     def describe_client_metrics(overrides: Mapping[str, str], names: Iterable[str] | None = None) -> list[ConfigEntry]:
         entries: list[ConfigEntry] = []
-        for key in _chosen(CLIENT_METRICS_KEYS, names, overrides):
+        for key in _select_keys(CLIENT_METRICS_KEYS, names, overrides):
             chain: list[EntrySynonym] = []
             value = format_value(key.default)
             if key.name in overrides:
@@ -356,7 +356,7 @@ class ConfigLayers:
             (self.static.original, ConfigSource.STATIC_BROKER),
         )
         chain = [
-            EntrySynonym(each, _shown(each, texts[each]), source)
+            EntrySynonym(each, _display_value(each, texts[each]), source)
             for texts, source in layers
             for each in names
             if each in texts
@@ -365,7 +365,7 @@ class ConfigLayers:
             key = BROKER_KEYS.get(each)
             default = format_value(key.default) if key else None
             if default is not None:
-                chain.append(EntrySynonym(each, _shown(each, default), ConfigSource.DEFAULT))
+                chain.append(EntrySynonym(each, _display_value(each, default), ConfigSource.DEFAULT))
         # As in Kafka: what stands in front of the key itself is about another key, even if its value is in force.
         return list(itertools.dropwhile(lambda entry: entry.name != name, chain))
 
@@ -412,14 +412,16 @@ def _parsed_or(key: ConfigKey, text: str, default: ConfigValue) -> ConfigValue:
         return default
 
 
-def _chosen(keys: Mapping[str, ConfigKey], names: Iterable[str] | None, texts: Mapping[str, str]) -> list[ConfigKey]:
+def _select_keys(
+    keys: Mapping[str, ConfigKey], names: Iterable[str] | None, texts: Mapping[str, str]
+) -> list[ConfigKey]:
     """Returns the keys that were asked for by name, else all in the order of their names. Internal ones are among them
     only if they are set."""
     wanted = keys.keys() if names is None else set(names)
     return [keys[name] for name in sorted(keys) if name in wanted and (not keys[name].internal or name in texts)]
 
 
-def _shown(name: str, text: str) -> str | None:
+def _display_value(name: str, text: str) -> str | None:
     return None if _broker_key(name).is_sensitive else text
 
 

@@ -14,10 +14,10 @@ from config.property_file import read_properties
 from config.services import APIS, CONSOLE, CONSOLE_PORTS, REGISTRY, REST
 from config.single_node import is_single_node
 
-_OF_TRUST = ("ssl.truststore.", "ssl.endpoint.identification.algorithm")
+_TRUST_KEY_PREFIXES = ("ssl.truststore.", "ssl.endpoint.identification.algorithm")
 
 
-class Offer(NamedTuple):
+class ServiceBinding(NamedTuple):
     name: str
     key: str
     """The key of its port."""
@@ -28,7 +28,7 @@ class Offer(NamedTuple):
     """Those of its own file."""
 
 
-def offers(config: NodeConfig) -> Iterator[Offer]:
+def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
     """Yields the services of a node. Raises ConfigError if the file of one cannot be read.
 
     A node has them without being asked only if nobody has said how it listens either."""
@@ -49,7 +49,7 @@ def offers(config: NodeConfig) -> Iterator[Offer]:
     ):
         if port >= 0 or (is_plain and key not in config.original):
             properties = _properties(f"gateway.{name}.config", file) if file else {}
-            yield Offer(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
+            yield ServiceBinding(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
 
 
 def _properties(key: str, file: str) -> dict[str, str]:
@@ -59,7 +59,7 @@ def _properties(key: str, file: str) -> dict[str, str]:
         raise ConfigError(f"{key}: {error}") from None
 
 
-def protocols_of(offer: Offer) -> Sequence[str]:
+def protocols_of(offer: ServiceBinding) -> Sequence[str]:
     """Returns the security protocols by which a service can reach the cluster, the best first."""
     api = APIS.get(offer.name)
     if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in offer.properties):
@@ -98,7 +98,7 @@ def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
 def client_properties(config: NodeConfig, listener: Endpoint) -> dict[str, str]:
     """Returns the properties of a client of the listener. They have no login: the node's own stays with the node."""
     properties = config.listener_properties(listener.listener_name)
-    trust = {key: text for key, text in properties.items() if key.startswith(_OF_TRUST)}
+    trust = {key: text for key, text in properties.items() if key.startswith(_TRUST_KEY_PREFIXES)}
     return {
         **(trust if listener.security_protocol.endswith("SSL") else {}),
         "bootstrap.servers": listener.address,

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from config.checks import BUILT_IN, find_key, refused_unknown, unknown_keys
 from config.definition import Type
-from config.folders import PATH_KEYS, escaped, is_quoted
+from config.directories import PATH_KEYS, escape_path, is_quoted
 from config.keys import BROKER_KEYS
 from config.node_config import NodeConfig
 from config.property_file import FileProperty
@@ -25,7 +25,7 @@ _VARIABLE = "kafka."
 _ASSIGNMENT = re.compile(r"(?:-\w+\s+)*[\"']?([A-Za-z][\w.-]*)\s*=")
 
 
-def about_unknown_key(name: str, value: str, source: str) -> str:
+def unknown_key_warning(name: str, value: str, source: str) -> str:
     """Returns a warning about a key that nobody knows. `source` is put behind the name, and says where it stands."""
     if zookeeper_keys([name]):
         return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
@@ -59,13 +59,13 @@ def hints(entries: Sequence[FileProperty]) -> list[str]:
     if zookeeper_keys(entry.key for entry in entries):
         return []  # That is said, and explains the rest.
     unknown = [entry for entry in entries if find_key(entry.key) is None and refused_unknown(entry.key) is None]
-    said = [about_unknown_key(entry.key, entry.value, f" (line {entry.line})") for entry in unknown[:HINTS_MAX]]
+    said = [unknown_key_warning(entry.key, entry.value, f" (line {entry.line})") for entry in unknown[:HINTS_MAX]]
     if len(unknown) == len(entries):
         said.append("no line of the file sets a key of Apache Kafka: is it a properties file, with lines KEY=VALUE?")
     return said
 
 
-def about_value(entry: FileProperty) -> str | None:
+def value_warning(entry: FileProperty) -> str | None:
     """Returns a warning about the value of a known key, where it is not what it looks like."""
     key = BROKER_KEYS[entry.key]
     if key.is_sensitive:
@@ -75,7 +75,7 @@ def about_value(entry: FileProperty) -> str | None:
     if entry.as_latin_1 is not None and key.type is Type.STRING:
         return (
             f"{entry.value} here is {entry.as_latin_1} for Apache Kafka, which reads the file as ISO-8859-1; to have "
-            f"everyone read the same, write {escaped(entry.value)}"
+            f"everyone read the same, write {escape_path(entry.value)}"
         )
     return None
 

@@ -21,9 +21,9 @@ from config.checks import (
     unknown_keys,
 )
 from config.definition import ConfigError
-from config.folders import PATH_KEYS, choose_folders
+from config.directories import PATH_KEYS, choose_folders
 from config.keys import BROKER_KEYS
-from config.mistakes import about_unknown_key, about_value, hints, joined_folders, misspelt_folders
+from config.mistakes import hints, joined_folders, misspelt_folders, unknown_key_warning, value_warning
 from config.node_config import METRICS_PORT, NodeConfig
 from config.property_file import FileProperty, read_properties
 from config.single_node import COMPLETED_KEYS, DATA_DIRECTORY, single_node_settings
@@ -31,15 +31,15 @@ from config.variables import LONE_NODE, SOURCE, Setting, listeners_for, read_env
 from config.zookeeper import CONNECT, MIGRATED_METADATA, ONLY_FOR_SERVE, zookeeper_keys
 
 
-class Loaded(NamedTuple):
+class LoadedConfig(NamedTuple):
     config: NodeConfig
     warnings: list[str]
 
 
-class UsesZooKeeper(ConfigError):
+class UsesZooKeeperError(ConfigError):
     """The settings are those of a broker with ZooKeeper. They lack roles and quorum until the node has asked there."""
 
-    def __init__(self, given: Mapping[str, str], load: Callable[[Mapping[str, str]], Loaded]) -> None:
+    def __init__(self, given: Mapping[str, str], load: Callable[[Mapping[str, str]], LoadedConfig]) -> None:
         """`load` takes the complete settings in place of `given`, and raises ConfigError."""
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
@@ -56,7 +56,7 @@ def load_node_config(
     at_port: Mapping[str, str] | None = None,
     derived: Iterable[str] = (),
     is_for_serving: bool = True,
-) -> Loaded:
+) -> LoadedConfig:
     """Returns the configuration of this node, checked. Raises ConfigError.
 
     With None for `environ` the environment is left out. `at_port` is what `--port` asks for. `derived` is what
@@ -74,12 +74,12 @@ def load_node_config(
     settings.derive_listeners()
     if "process.roles" not in settings.texts:
         if environ is not None and environ.get(LONE_NODE):
-            settings.leave_zookeeper_out()
+            settings.drop_zookeeper_keys()
             file = None
         elif settings.add_zookeeper(environ or {}, has_file=file is not None):
             settings.check_file()
             ignored = frozenset(insecure_ignore)
-            raise UsesZooKeeper(settings.texts, lambda texts: _load(settings, texts, ignored, is_for_serving))
+            raise UsesZooKeeperError(settings.texts, lambda texts: _load(settings, texts, ignored, is_for_serving))
     if file is None:
         settings.add_single_node()
     settings.check_file()
@@ -87,7 +87,7 @@ def load_node_config(
     return _load(settings, settings.texts, frozenset(insecure_ignore), is_for_serving)
 
 
-def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str], is_for_serving: bool) -> Loaded:
+def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str], is_for_serving: bool) -> LoadedConfig:
     try:
         config = NodeConfig(texts, {key: settings.sources.get(key, BUILT_IN) for key in texts}, ignored)
         problems = relation_problems(config) + misspelt_folders(config) + joined_folders(config)
@@ -95,7 +95,9 @@ def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str]
             raise ConfigError("\n".join(problems))
     except ConfigError as error:
         raise ConfigError("\n".join([str(error), *settings.hints_about_file()])) from error
-    return Loaded(config, settings.warnings + settings.doubts + (_check_effects(config) if is_for_serving else []))
+    return LoadedConfig(
+        config, settings.warnings + settings.suspect_values + (_check_effects(config) if is_for_serving else [])
+    )
 
 
 class _Settings:
@@ -105,7 +107,7 @@ class _Settings:
         self.texts: dict[str, str] = {}
         self.sources: dict[str, str] = {}
         self.warnings: list[str] = []
-        self.doubts: list[str] = []
+        self.suspect_values: list[str] = []
         """Values of the file that may not mean what they look like."""
         self._of_file: list[FileProperty] | None = None
         self._defaults: dict[str, str] = {}
@@ -158,7 +160,7 @@ class _Settings:
         if source.startswith(SOURCE) and "listeners" not in self.texts and is_broker:
             self._set("listeners", *listeners_for(Setting(self.texts["advertised.listeners"], source)))
 
-    def leave_zookeeper_out(self) -> None:
+    def drop_zookeeper_keys(self) -> None:
         for key in zookeeper_keys(self.texts):
             del self.texts[key]
 
@@ -194,9 +196,9 @@ class _Settings:
             if key in PATH_KEYS:
                 self.texts[key], news = choose_folders(key, entry.value, entry.as_latin_1)
             else:
-                doubt = about_value(entry)
+                doubt = value_warning(entry)
                 news = [] if doubt is None else [doubt]
-            self.doubts += [f"{key} ({self.sources[key]}): {each}" for each in news]
+            self.suspect_values += [f"{key} ({self.sources[key]}): {each}" for each in news]
 
     def add_derived(self, derived: Iterable[str]) -> None:
         """Adds settings that were made of the others. What nobody has set still counts as set by nobody."""
@@ -206,7 +208,7 @@ class _Settings:
 
     def hints_about_file(self) -> list[str]:
         """Returns what may explain why the configuration cannot be used."""
-        return [] if self._of_file is None else [*hints(self._of_file), *self.doubts]
+        return [] if self._of_file is None else [*hints(self._of_file), *self.suspect_values]
 
     def _set(self, key: str, value: str, source: str) -> None:
         self.texts[key] = value
@@ -225,7 +227,7 @@ def _check_effects(config: NodeConfig) -> list[str]:
     idle = config.insecure_ignore - refused.keys() - IGNORABLE_IN_METADATA
     warnings += [f"--insecure-ignore {name}: there is nothing to ignore" for name in sorted(idle)]
     warnings += [
-        about_unknown_key(name, config.original[name], config.describe_source(name)) for name in unknown_keys(config)
+        unknown_key_warning(name, config.original[name], config.describe_source(name)) for name in unknown_keys(config)
     ]
     without_effect = notices(config)
     if without_effect:

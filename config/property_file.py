@@ -2,8 +2,8 @@
 
 Java reads bytes as ISO-8859-1, one character each. People save UTF-8 and, from Windows, UTF-16, with marks in front,
 blanks that only look like some, and at times the wrong file. What is meant is read, and what Apache Kafka takes the
-same bytes for stands beside it: where they name a folder, that may be the one that it has made (folders.py). What can
-be no properties file is refused with the cause.
+same bytes for stands beside it: where they name a folder, that may be the one that it has made (directories.py). What
+can be no properties file is refused with the cause.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ from config.text_file import decode_text
 _MARKUP = {"{": "JSON", "<": "XML or HTML"}
 
 # Blanks of word processors and web pages, to which Java gives no meaning; some have no width.
-_ODD_BLANKS = "\x85\xa0\u1680\u2000-\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
-_ODD_EDGES = re.compile(rf"^[\s{_ODD_BLANKS}]+|[\s{_ODD_BLANKS}]+$|(?<=,)[\s{_ODD_BLANKS}]+|[\s{_ODD_BLANKS}]+(?=,)")
+_UNICODE_WHITESPACE = "\x85\xa0\u1680\u2000-\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
+_ODD_EDGES = re.compile(
+    rf"^[\s{_UNICODE_WHITESPACE}]+|[\s{_UNICODE_WHITESPACE}]+$|(?<=,)[\s{_UNICODE_WHITESPACE}]+|[\s{_UNICODE_WHITESPACE}]+(?=,)"
+)
 
 
 class FileProperty(NamedTuple):

@@ -14,7 +14,7 @@ CONSOLE_PORTS: Final = (8080, *range(8083, 8100), 0)
 """People look for a schema registry and a REST proxy at the two that are left out."""
 
 
-class Api(NamedTuple):
+class ServiceSpec(NamedTuple):
     name: str
     """That of its command, and of its keys in a node's file."""
     title: str
@@ -39,6 +39,8 @@ class Api(NamedTuple):
         return properties.get(f"{self.client}security.protocol", "").strip().upper() or "PLAINTEXT"
 
 
-REGISTRY: Final = Api("registry", "schema registry", 8081, "SCHEMA_REGISTRY_", "SCHEMA_REGISTRY_OPTS", "kafkastore.")
-REST: Final = Api("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
+REGISTRY: Final = ServiceSpec(
+    "registry", "schema registry", 8081, "SCHEMA_REGISTRY_", "SCHEMA_REGISTRY_OPTS", "kafkastore."
+)
+REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}

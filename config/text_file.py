@@ -6,7 +6,7 @@ import codecs
 
 from config.definition import ConfigError
 
-_PACKED = {
+_BINARY_FORMATS = {
     b"PK\x03\x04": "a ZIP archive or a document",
     b"\x1f\x8b": "packed with gzip",
     b"BZh": "packed with bzip2",
@@ -16,7 +16,7 @@ _PACKED = {
     b"%PDF": "a PDF document",
 }
 # The mark of UTF-32 begins with that of UTF-16.
-_MARKS = {
+_BYTE_ORDER_MARKS = {
     codecs.BOM_UTF8: "utf-8",
     codecs.BOM_UTF32_LE: "utf-32-le",
     codecs.BOM_UTF32_BE: "utf-32-be",
@@ -29,11 +29,11 @@ def decode_text(data: bytes, what: str) -> tuple[str, bool]:
     """Returns the text of a file, and whether it is UTF-8.
 
     `what` is the kind of file that it should be. Raises ConfigError."""
-    packed = next((what for magic, what in _PACKED.items() if data.startswith(magic)), None)
+    packed = next((what for magic, what in _BINARY_FORMATS.items() if data.startswith(magic)), None)
     if packed:
         raise ConfigError(f"this is {packed}, and not a {what}")
-    mark = next((mark for mark in _MARKS if data.startswith(mark)), None)
-    encoding = _MARKS[mark] if mark else _unmarked_utf_16(data) or "utf-8"
+    mark = next((mark for mark in _BYTE_ORDER_MARKS if data.startswith(mark)), None)
+    encoding = _BYTE_ORDER_MARKS[mark] if mark else _unmarked_utf_16(data) or "utf-8"
     try:
         return data.removeprefix(mark or b"").decode(encoding), encoding == "utf-8"
     except UnicodeDecodeError:

@@ -58,7 +58,7 @@ _READ_ELSEWHERE = frozenset(
 )
 
 # About a Java process, about ZooKeeper, about keys of one vendor, or switches that only say what is so here anyway.
-_WITHOUT_MEANING = re.compile(
+_IGNORED_VARIABLE = re.compile(
     r"KAFKA_(CFG_)?("
     r"(CONFLUENT|GC|HEAP|JMX|JVM|LOG4J|REST|TLS|TOOLS_LOG4J|ZOOKEEPER)_.*"
     r"|(CERTIFICATE|CLIENT|CONTROLLER|INTER_BROKER)_(USERS?|PASSWORDS?)"
@@ -70,10 +70,12 @@ _WITHOUT_MEANING = re.compile(
 _WITH_ZOOKEEPER = re.compile(r"KAFKA_(CFG_)?(ZOOKEEPER_.*|PORT|RESERVED_BROKER_MAX_ID)")
 
 # About the Java process of a registry or a REST proxy, or for its clients.
-_OF_JAVA = re.compile(r"(CUB|HEAP|JMX|JVM|LOG4J|TOOLS_LOG4J)_.*|OPTS|URL")
+_JVM_VARIABLE = re.compile(r"(CUB|HEAP|JMX|JVM|LOG4J|TOOLS_LOG4J)_.*|OPTS|URL")
 
 # A service `kafka` or `kafka-metrics` of a namespace, as Kubernetes and old Docker's links tell it to every container.
-_OF_A_SERVICE = re.compile(r"KAFKA_.*(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)")
+_SERVICE_LINK_VARIABLE = re.compile(
+    r"KAFKA_.*(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
+)
 _ADDRESS_OF_A_SERVICE = re.compile(r"(tcp|udp|sctp)://[^,/]*", re.IGNORECASE)
 
 # Compose files write `KAFKA_LISTENERS: ${LISTENERS}`, and leave LISTENERS out.
@@ -97,13 +99,13 @@ class Setting(NamedTuple):
     source: str
 
 
-class FromEnvironment(NamedTuple):
+class EnvironmentSettings(NamedTuple):
     settings: dict[str, Setting]  # by key
     defaults: dict[str, str]  # below everything else, where there is no file
     warnings: list[str]
 
 
-def read_environment(environ: Mapping[str, str]) -> FromEnvironment:
+def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     variables = {name: value for name, value in environ.items() if _may_be_ours(name, value)}
     settings: dict[str, Setting] = {}
     unknown: list[str] = []
@@ -122,7 +124,7 @@ def read_environment(environ: Mapping[str, str]) -> FromEnvironment:
     warnings: list[str] = []
     if unknown:
         warnings.append(f"environment variables that name no key are left out: {', '.join(unknown)}")
-    return FromEnvironment(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
+    return EnvironmentSettings(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
 
 
 def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
@@ -130,7 +132,7 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
     return {
         key_of_variable(name): Setting(environ[name], f"{SOURCE} {name}")
         for name in sorted(environ, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name))
-        if _WITH_ZOOKEEPER.fullmatch(name) and environ[name].strip() and not _is_of_a_service(name, environ[name])
+        if _WITH_ZOOKEEPER.fullmatch(name) and environ[name].strip() and not _is_service_link(name, environ[name])
     }
 
 
@@ -178,7 +180,7 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
     return {
         _key_of(name): value
         for name, value in named.items()
-        if not _OF_JAVA.fullmatch(name) and not _is_of_a_service(f"{ENVIRONMENT_PREFIX}{name}", value)
+        if not _JVM_VARIABLE.fullmatch(name) and not _is_service_link(f"{ENVIRONMENT_PREFIX}{name}", value)
     }
 
 
@@ -190,13 +192,15 @@ def _may_be_ours(name: str, value: str) -> bool:
     return (
         name.startswith(ENVIRONMENT_PREFIX)
         and name not in _READ_ELSEWHERE
-        and not _WITHOUT_MEANING.fullmatch(name)
-        and not _is_of_a_service(name, value)
+        and not _IGNORED_VARIABLE.fullmatch(name)
+        and not _is_service_link(name, value)
     )
 
 
-def _is_of_a_service(name: str, value: str) -> bool:
-    return _OF_A_SERVICE.fullmatch(name) is not None or _ADDRESS_OF_A_SERVICE.fullmatch(value.strip()) is not None
+def _is_service_link(name: str, value: str) -> bool:
+    return (
+        _SERVICE_LINK_VARIABLE.fullmatch(name) is not None or _ADDRESS_OF_A_SERVICE.fullmatch(value.strip()) is not None
+    )
 
 
 def _is_unset(key: str, value: str) -> bool:
@@ -217,7 +221,7 @@ def _old_addresses(environ: Mapping[str, str], settings: Mapping[str, Setting]) 
     def written(name: str) -> str:
         for prefix in (ENVIRONMENT_PREFIX, BITNAMI_PREFIX):
             value = environ.get(prefix + name, "").strip()
-            if value and not _is_of_a_service(prefix + name, value):
+            if value and not _is_service_link(prefix + name, value):
                 return value
         return ""
 

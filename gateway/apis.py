@@ -19,7 +19,7 @@ from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing, read_fil
 from client.errors import ClientError
 from client.escaping import escape
 from client.settings import Settings, settings_of
-from config.services import REGISTRY, Api
+from config.services import REGISTRY, ServiceSpec
 from gateway.http.guard import ApiGuard
 from gateway.http.server import Listener
 from gateway.http.service import Service, ServiceConfig
@@ -40,7 +40,7 @@ _CLIENT_KEYS: Final = ("bootstrap.servers", "security.protocol", "ssl.", "sasl."
 _CLIENT_AUTHENTICATION: Final = {"true": "required", "false": "none"}
 
 
-def api_of(api: Api, properties: Mapping[str, str], scheme: str, bound: tuple[str, int]) -> Service:
+def api_of(api: ServiceSpec, properties: Mapping[str, str], scheme: str, bound: tuple[str, int]) -> Service:
     """Returns the service that listens at `bound`. Raises ClientError if its properties cannot be used."""
     module = import_module(f"gateway.{api.name}.serving")
     client = api.client_properties(properties)
@@ -77,7 +77,7 @@ def _is_among(key: str, keys: Collection[str]) -> bool:
     return any(key == each or (each.endswith(".") and key.startswith(each)) for each in keys)
 
 
-def has_logins(api: Api, properties: Mapping[str, str]) -> bool:
+def has_logins(api: ServiceSpec, properties: Mapping[str, str]) -> bool:
     """Tells whether visitors log in. They do wherever the cluster has users, unless the properties say otherwise."""
     has_users = api.protocol(properties) in OVER_SASL
     method = properties.get(AUTHENTICATION, "").strip().upper() or ("BASIC" if has_users else "NONE")

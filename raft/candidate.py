@@ -14,7 +14,7 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterSet
 
 class EpochElection:
     """The votes by voter id: granted, rejected or not in yet. A later answer replaces an earlier one. The node that
-    stands votes for itself, but that counts only if it is a voter (see `Quorum.may_stand`)."""
+    stands votes for itself, but that counts only if it is a voter (see `Quorum.may_start_election`)."""
 
     __slots__ = ("_votes", "voters")
 

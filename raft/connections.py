@@ -40,7 +40,7 @@ class _Connection:
         return now_ms >= self.until_ms
 
 
-class Connections:
+class RequestManager:
     """The peers that have a request in flight or have to be left alone; see the module."""
 
     def __init__(

@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Final
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid, uuid_to_string
 from protocol.messages.control_records import LeaderChangeMessage
+from raft.peer_errors import LOG_AFTER_S
 from raft.records import ControlRecord
 from raft.rpc import error_code
-from raft.troubles import TOLD_AFTER_S
 from raft.voters import Endpoints, Node, ReplicaKey
 
 if TYPE_CHECKING:
     from raft.quorum import Quorum
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 CLOCK_TOLERANCE_S: Final = 30.0
 
@@ -48,7 +48,7 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
             ": either this is the wrong directory, or that the wrong address, in controller.quorum.bootstrap.servers "
             "or .voters"
         )
-        _refused(quorum, node, cause, remedy, told_after_s=0.0)
+        _refused(quorum, node, cause, remedy, log_after_s=0.0)
     elif error == ErrorCode.INVALID_VOTER_KEY:
         voter = quorum.membership.voters.get(node.id)
         if voter is None or voter.key.directory_id is None:
@@ -74,10 +74,10 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
     return False
 
 
-def on_answer(quorum: Quorum, node: Node) -> None:
+def on_accepted(quorum: Quorum, node: Node) -> None:
     """Take note of an answer that is no refusal."""
     quorum.connections.forget_refusals(node)
-    quorum.troubles.over(_refusal_of(node), "refuses nothing any more")
+    quorum.peer_errors.resolve(_refusal_of(node), "refuses nothing any more")
 
 
 def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
@@ -132,7 +132,7 @@ def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None
         if isinstance(message, LeaderChangeMessage):
             leaders = sorted(voter.voter_id for voter in message.voters)
             if leaders != own and quorum.log_throttle.is_due(("voters", *leaders), quorum.now.ms):
-                log.warning(
+                logger.warning(
                     "controller %d leads a quorum of %s, and controller.quorum.voters of this node names %s: it has to "
                     "be the same on all nodes",
                     message.leader_id,
@@ -145,9 +145,9 @@ def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
     """Compare this node's clock with the leader's, which has just written the record."""
     ahead_s = (written_ms - quorum.now.wall_ms) / 1000
     if abs(ahead_s) <= CLOCK_TOLERANCE_S:
-        quorum.troubles.over("clock", "agrees with it again")
+        quorum.peer_errors.resolve("clock", "agrees with it again")
         return
-    quorum.troubles.report(
+    quorum.peer_errors.report(
         "clock",
         "the clock of this node",
         f"does not agree with that of controller {quorum.leader_id}",
@@ -156,10 +156,10 @@ def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
     )
 
 
-def on_namesakes(quorum: Quorum, replica_id: int, directories: tuple[Uuid | None, Uuid | None]) -> None:
+def on_duplicate_id(quorum: Quorum, replica_id: int, directories: tuple[Uuid | None, Uuid | None]) -> None:
     one, other = sorted(map(_text, directories))
-    quorum.troubles.report(
-        ("namesakes", replica_id),
+    quorum.peer_errors.report(
+        ("duplicate id", replica_id),
         f"node.id={replica_id}",
         f"is that of two processes, with directory.id {one} and {other}",
         detail=": all nodes of a cluster differ in it",
@@ -167,16 +167,16 @@ def on_namesakes(quorum: Quorum, replica_id: int, directories: tuple[Uuid | None
 
 
 def _report(quorum: Quorum, what: str, controller_id: int, cause: str, remedy: str) -> None:
-    quorum.troubles.report((what, controller_id), f"controller {controller_id}", cause, detail=remedy)
+    quorum.peer_errors.report((what, controller_id), f"controller {controller_id}", cause, detail=remedy)
 
 
 def _listed(voter_ids: Sequence[int]) -> str:
     return ", ".join(map(str, voter_ids))
 
 
-def _refused(quorum: Quorum, node: Node, cause: str, remedy: str = "", *, told_after_s: float = TOLD_AFTER_S) -> None:
+def _refused(quorum: Quorum, node: Node, cause: str, remedy: str = "", *, log_after_s: float = LOG_AFTER_S) -> None:
     quorum.connections.refused(node)
-    quorum.troubles.report(_refusal_of(node), str(node), cause, detail=remedy, told_after_s=told_after_s)
+    quorum.peer_errors.report(_refusal_of(node), str(node), cause, detail=remedy, log_after_s=log_after_s)
 
 
 def _refusal_of(node: Node) -> tuple[object, ...]:

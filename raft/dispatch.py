@@ -54,7 +54,7 @@ def on_response(quorum: Quorum, event: ResponseArrived) -> None:
         return  # this node gave up on it, or sent the request in another state
     succeeded = event.message is not None and _handle_response(quorum, event, event.message)
     if succeeded:
-        disagreements.on_answer(quorum, event.node)
+        disagreements.on_accepted(quorum, event.node)
     if event.message is None:
         elections.on_request_failed(quorum, event)
     quorum.connections.on_response(event.node, event.correlation_id, succeeded, quorum.now.ms)

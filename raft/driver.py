@@ -40,17 +40,17 @@ from raft.events import (
     ChangeLeader,
     CompleteShutdown,
     DeleteBefore,
+    DuplicateNodeIdError,
     Effect,
     Event,
     InstallSnapshot,
     KRaftVersionRequested,
     LogCleaned,
     LogSynced,
-    NodeIdTaken,
     Now,
     PersistElection,
     QuorumConfig,
-    QuorumFault,
+    QuorumInvariantError,
     RequestArrived,
     ResignRequested,
     ResponseArrived,
@@ -68,9 +68,10 @@ from raft.events import (
 )
 from raft.follower import Follower
 from raft.leader import Leader
-from raft.listeners import CommittedBatch, Feed, Listener, Tail, VersionedRecord, committed_batch
+from raft.listeners import BatchCache, CommittedBatch, Listener, ListenerContext, VersionedRecord, committed_batch
 from raft.loading import load_membership
-from raft.log import Buffer, LogRange, NoRoom, RawSnapshotWriter, ReplicatedLog, ValidationKind
+from raft.log import Buffer, LogRange, NoSpaceError, RawSnapshotWriter, ReplicatedLog, ValidationKind
+from raft.peer_errors import PeerErrorLog
 from raft.quorum import Quorum
 from raft.quorum_state import QuorumStateStore
 from raft.records import DataBatch
@@ -83,15 +84,14 @@ from raft.snapshots import (
     read_control_records,
 )
 from raft.syncing import Executor, LogSyncer
-from raft.troubles import Troubles
 from raft.voters import Address, Node, ReplicaKey, VoterSet
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 CLEAN_INTERVAL_MS = 60_000
 SHUTDOWN_TIMEOUT_MS = 5_000
 SHUTDOWN_TIMEOUT_OF_OTHERS_MS = 1_000  # of a node that has no leadership to hand over
-RETRY_NO_ROOM_S = 0.5
+NO_SPACE_RETRY_S = 0.5
 
 
 class Clock(Protocol):
@@ -113,7 +113,7 @@ class NoTransport:
         raise ConnectionError(f"no transport to reach {node}")
 
 
-class NotLeader(Exception):
+class NotLeaderError(Exception):
     """The append was for an epoch that this node does not lead, or no longer leads."""
 
 
@@ -137,7 +137,7 @@ class RaftDriver:
         on_fault: Callable[[BaseException], None],
         transport: Transport | None = None,
         append_linger_ms: float = 0,
-        troubles: Troubles | None = None,
+        peer_errors: PeerErrorLog | None = None,
     ) -> None:
         self.config = config
         self._log = replicated_log
@@ -148,18 +148,18 @@ class RaftDriver:
         self._disk = executor.lane("raft")
         self._on_fault = on_fault
         self._transport: Transport = transport or NoTransport()
-        self._troubles = troubles
+        self._peer_errors = peer_errors
         self._addresses = AddressBook()
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
         self._is_performing = False
         self._blocked_on: asyncio.Future[None] | None = None
-        self._has_no_room = False
+        self._is_out_of_space = False
         self._fault: BaseException | None = None
         self._responses: dict[int, asyncio.Future[Message]] = {}
         self._last_request_id = 0
-        self._feeds: dict[int, Feed] = {}
-        self._tail = Tail()
+        self._listener_contexts: dict[int, ListenerContext] = {}
+        self._tail = BatchCache()
         self._appending: dict[int, Sequence[VersionedRecord]] = {}
         self._leader = ChangeLeader(None, 0)
         self._high_watermark: int | None = None
@@ -199,11 +199,11 @@ class RaftDriver:
         # not the high watermark yet: listeners would take the state as of the log's start for the present one.
         self._committed_offset = outline.start_offset
         self._syncer.awaited_offset = outline.end_offset
-        self._quorum = Quorum(self.config, membership, outline, election, self._random, self._troubles)
+        self._quorum = Quorum(self.config, membership, outline, election, self._random, self._peer_errors)
         self._enqueue(self._quorum.start(self._now()))
         self._schedule_clean()
-        for feed in self._feeds.values():
-            feed.wake()
+        for context in self._listener_contexts.values():
+            context.wake()
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hand over leadership if there is anyone to take it, sync, and stop. After a fault this only stops.
@@ -212,7 +212,7 @@ class RaftDriver:
             return
         if timeout_ms is None:
             timeout_ms = SHUTDOWN_TIMEOUT_MS if self.is_leader else SHUTDOWN_TIMEOUT_OF_OTHERS_MS
-        if self._quorum is not None and self._fault is None and not self._has_no_room:
+        if self._quorum is not None and self._fault is None and not self._is_out_of_space:
             self._shutdown = asyncio.get_running_loop().create_future()
             self._step(ShutdownRequested(timeout_ms))
             ends = (self._shutdown,) if nobody_left is None else (self._shutdown, nobody_left)
@@ -222,10 +222,10 @@ class RaftDriver:
         for handle in (self._timer, self._cleaner):
             if handle is not None:
                 handle.cancel()
-        if self._has_no_room and self._blocked_on is not None:
+        if self._is_out_of_space and self._blocked_on is not None:
             self._blocked_on.cancel()
-        for feed in self._feeds.values():
-            await feed.close()
+        for context in self._listener_contexts.values():
+            await context.close()
         for task in self._tasks:
             task.cancel()
         self._fail_responses()
@@ -240,12 +240,12 @@ class RaftDriver:
             self._fault = fault
             self._effects.clear()
             self._syncer.stop()
-            if not isinstance(fault, NodeIdTaken):  # its text, for the operator, says everything
+            if not isinstance(fault, DuplicateNodeIdError):  # its text, for the operator, says everything
                 # An error of the host or of the quorum is no fault of the program, and needs no traceback.
-                if isinstance(fault, OSError | QuorumFault):
-                    log.critical("the metadata quorum's member fails: %s", fault)
+                if isinstance(fault, OSError | QuorumInvariantError):
+                    logger.critical("the metadata quorum's member fails: %s", fault)
                 else:
-                    log.critical("the metadata quorum's member fails: %r", fault, exc_info=fault)
+                    logger.critical("the metadata quorum's member fails: %r", fault, exc_info=fault)
             self._fail_responses()
             if self._shutdown is not None and not self._shutdown.done():
                 self._shutdown.set_result(True)
@@ -361,23 +361,23 @@ class RaftDriver:
 
     def register(self, listener: Listener) -> None:
         """Feed the listener from the start of the log on."""
-        feed = Feed(listener, self, self._leader if self._leader.epoch > 0 else None, self._fail)
-        self._feeds[id(listener)] = feed
-        feed.start()
+        context = ListenerContext(listener, self, self._leader if self._leader.epoch > 0 else None, self._fail)
+        self._listener_contexts[id(listener)] = context
+        context.start()
 
     async def unregister(self, listener: Listener) -> None:
-        await self._feeds.pop(id(listener)).close()
+        await self._listener_contexts.pop(id(listener)).close()
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
         """Append the records of the batch, all or none, and return the offset of the last. They are committed when the
         high watermark passes it, or never, if leadership is lost before. Raises NotLeader."""
         quorum = self._quorum
         if quorum is None or self._fault is not None or not quorum.is_leader or epoch < quorum.epoch:
-            raise NotLeader(f"epoch {epoch} is not, or no longer, led by node {self.node_id}")
+            raise NotLeaderError(f"epoch {epoch} is not, or no longer, led by node {self.node_id}")
         records = batch.records
         assert records and epoch == quorum.epoch, (epoch, quorum.epoch)
         if quorum.is_shutting_down:
-            raise NotLeader(f"node {self.node_id} is giving up its leadership")
+            raise NotLeaderError(f"node {self.node_id} is giving up its leadership")
         base_offset = quorum.outline.end_offset
         last_offset = base_offset + len(records) - 1
         self._appending[base_offset] = records
@@ -386,7 +386,7 @@ class RaftDriver:
         data = batch.build(base_offset, epoch, self._clock.wall_ms())
         self._step(BatchAppended(data, base_offset, last_offset))
         if self._fault is not None:
-            raise NotLeader(f"the log of node {self.node_id} failed") from self._fault
+            raise NotLeaderError(f"the log of node {self.node_id} failed") from self._fault
         return last_offset
 
     def resign(self, epoch: int) -> None:
@@ -399,7 +399,7 @@ class RaftDriver:
         if addresses:
             self._step(BootstrapServersChanged(tuple(addresses.values())))
 
-    def go_on_without(self, lost: Iterable[ReplicaKey]) -> None:
+    def force_sole_voter(self, lost: Iterable[ReplicaKey]) -> None:
         """Become the only voter, if `lost` are all the others. The caller must know that their disks are gone."""
         self._step(VotersLost(frozenset(lost)))
 
@@ -529,21 +529,21 @@ class RaftDriver:
                 effect = self._effects.popleft()
                 try:
                     self._perform(effect)
-                except NoRoom as reason:
+                except NoSpaceError as reason:
                     self._effects.appendleft(effect)
-                    self._block_on(self._wait_for_room(reason))
+                    self._block_on(self._wait_for_space(reason))
         except Exception as fault:
             self._fail(fault)
         finally:
             self._is_performing = False
 
-    async def _wait_for_room(self, reason: NoRoom) -> None:
+    async def _wait_for_space(self, reason: NoSpaceError) -> None:
         """Wait before the next try to append. Meanwhile nobody's records are acknowledged, and the rest of the process
         can go on without new metadata."""
-        if not self._has_no_room:
-            self._has_no_room = True
-            log.error("nothing can be added to the metadata log until there is room: %s", reason)
-        await asyncio.sleep(RETRY_NO_ROOM_S)
+        if not self._is_out_of_space:
+            self._is_out_of_space = True
+            logger.error("nothing can be added to the metadata log until there is room: %s", reason)
+        await asyncio.sleep(NO_SPACE_RETRY_S)
 
     def _block_on(self, work: Awaitable[None]) -> None:
         """Perform no further effect before this work is done."""
@@ -598,9 +598,9 @@ class RaftDriver:
                     self._shutdown.set_result(effect.timed_out)
 
     def _has_appended(self) -> None:
-        if self._has_no_room:
-            self._has_no_room = False
-            log.info("there is room for the metadata log again")
+        if self._is_out_of_space:
+            self._is_out_of_space = False
+            logger.info("there is room for the metadata log again")
 
     def _append_as_leader(self, effect: AppendAsLeader) -> None:
         self._log.append_as_leader(effect.batch, effect.epoch)
@@ -623,9 +623,11 @@ class RaftDriver:
             latency_s = self._clock.monotonic() - self._uncommitted.popleft()[1]
             self.commit_latency_s += latency_s
             self.commit_latency_max_s = max(self.commit_latency_max_s, latency_s)
-        self._tail.forget_before(min((feed.next_offset for feed in self._feeds.values()), default=offset))
-        for feed in self._feeds.values():
-            feed.wake()
+        self._tail.forget_before(
+            min((context.next_offset for context in self._listener_contexts.values()), default=offset)
+        )
+        for context in self._listener_contexts.values():
+            context.wake()
 
     def _change_leader(self, leader: ChangeLeader) -> None:
         self._leader = leader
@@ -634,8 +636,8 @@ class RaftDriver:
             self._appending.clear()
             self._uncommitted.clear()
             self._unawaited.clear()
-        for feed in self._feeds.values():
-            feed.change_leader(leader)
+        for context in self._listener_contexts.values():
+            context.change_leader(leader)
 
     def _on_synced(self, synced: LogSynced) -> int:
         self._step(synced)
@@ -786,7 +788,7 @@ def _note_failure(done: asyncio.Future[None]) -> None:
     """Log that files could not be removed. They cost space, and the next start tries again."""
     fault = None if done.cancelled() else done.exception()
     if fault is not None:
-        log.warning("could not remove old files of the metadata log: %s", fault)
+        logger.warning("could not remove old files of the metadata log: %s", fault)
 
 
-__all__ = ["LeaderAndEpoch", "NotLeader", "RaftDriver", "Transport"]
+__all__ = ["LeaderAndEpoch", "NotLeaderError", "RaftDriver", "Transport"]

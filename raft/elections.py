@@ -28,7 +28,7 @@ from raft.voters import Endpoints, ReplicaKey
 if TYPE_CHECKING:
     from raft.quorum import Quorum
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 # ---- Vote
@@ -102,7 +102,7 @@ def _vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> bool:
     kind, answer = "pre-vote" if partition.pre_vote else "vote", "granted" if granted else "denied"
     line = f"{kind} for {candidate} in epoch {quorum.epoch}: {answer}"
     if quorum.election_log_throttle.is_due(line, quorum.now.ms):
-        log.info("%s", line)
+        logger.info("%s", line)
     return granted
 
 
@@ -130,7 +130,7 @@ def can_grant_vote(quorum: Quorum, candidate: ReplicaKey, up_to_date: bool, pre_
 
 def on_vote_response(quorum: Quorum, event: ResponseArrived, response: VoteResponse) -> bool:
     if response.error_code == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
-        log.info("a voter does not know pre-votes; standing for election at once")
+        logger.info("a voter does not know pre-votes; standing for election at once")
         quorum.transition_to_candidate()
         return True
     handled = _handle_common(quorum, event, response)
@@ -159,12 +159,12 @@ def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
 # ---- BeginQuorumEpoch
 
 
-def remind_voters(quorum: Quorum, leader: Leader) -> float:
+def send_begin_quorum_epochs(quorum: Quorum, leader: Leader) -> float:
     """Tell the voters that do not fetch who leads. Returns when to look at them again."""
     if quorum.membership.voters.ids == [leader.leader_id]:
         return INFINITY
     if quorum.now.ms >= leader.begin_quorum_at_ms:
-        for voter in leader.voters_to_remind(quorum.now):
+        for voter in leader.voters_needing_begin_epoch(quorum.now):
             _send_begin_quorum_epoch(quorum, leader, voter)
         leader.begin_quorum_at_ms = quorum.now.ms + leader.begin_quorum_timeout_ms
     return leader.begin_quorum_at_ms
@@ -311,5 +311,5 @@ def _on_refused(quorum: Quorum, node_id: int) -> None:
     if not isinstance(follower, Follower) or follower.leader_id != node_id:
         return
     follower.has_fetched = False
-    if quorum.may_stand_early():
+    if quorum.may_start_early_election():
         follower.fetch_at_ms = min(follower.fetch_at_ms, quorum.early_election_at_ms(node_id))

@@ -311,10 +311,10 @@ Effect: TypeAlias = (
 )
 
 
-class QuorumFault(Exception):
+class QuorumInvariantError(Exception):
     """The quorum broke an invariant of Raft as seen from here (two leaders in an epoch, committed records to be cut).
     Going on could lose committed records, so the process stops."""
 
 
-class NodeIdTaken(Exception):
+class DuplicateNodeIdError(Exception):
     """Another process that has this node's id leads the quorum. The text is for the operator."""

@@ -19,7 +19,7 @@ CHECK_QUORUM_TIMEOUT_FACTOR = 1.5
 OBSERVER_SESSION_TIMEOUT_MS = 300_000
 CAUGHT_UP_TIMEOUT_MS = 3_600_000
 NEVER = float("-inf")
-NAMESAKES_MAX = 1000
+TRACKED_DIRECTORIES_MAX = 1000
 """Of how many replicas the directories are remembered."""
 
 
@@ -152,11 +152,11 @@ class Leader:
                 del self.observers[key]
         return [self.observers[key] for key in sorted(self.observers, key=lambda key: (key.id, key.wire_directory_id))]
 
-    def namesakes(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
+    def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
         """Return the directories of two processes that have one id, if these fetch by turns. A node that has only got a
         new disk changes its directory once, and None is returned."""
         latest, before = self._directories.get(key.id, (None, None))
-        if key.directory_id == latest or len(self._directories) > NAMESAKES_MAX:
+        if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:
             return None
         self._directories[key.id] = (key.directory_id, latest)
         return (key.directory_id, latest) if key.directory_id == before and latest is not None else None
@@ -171,7 +171,7 @@ class Leader:
             and now.ms - progress.last_fetch_ms < CAUGHT_UP_TIMEOUT_MS
         )
 
-    def voters_to_remind(self, now: Now) -> list[ReplicaKey]:
+    def voters_needing_begin_epoch(self, now: Now) -> list[ReplicaKey]:
         """Return the voters that do not fetch, because they may not know of this leader."""
         return [
             progress.key

@@ -94,7 +94,7 @@ class Listener(Protocol):
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None: ...
 
 
-class Source(Protocol):
+class CommittedLog(Protocol):
     """Where a feed finds what to tell its listener. The driver is one."""
 
     @property
@@ -109,7 +109,7 @@ class Source(Protocol):
     async def load_snapshot(self, snapshot_id: OffsetAndEpoch) -> LoadedSnapshot | None: ...
 
 
-class Tail:
+class BatchCache:
     """The newest batches that this node has appended as leader, by base offset. Listeners get them from here and not
     from the log."""
 
@@ -132,11 +132,15 @@ class Tail:
         self._batches.clear()
 
 
-class Feed:
+class ListenerContext:
     """Brings one listener up to date and keeps it there, in a task of its own."""
 
     def __init__(
-        self, listener: Listener, source: Source, leader: ChangeLeader | None, on_fault: Callable[[Exception], None]
+        self,
+        listener: Listener,
+        source: CommittedLog,
+        leader: ChangeLeader | None,
+        on_fault: Callable[[Exception], None],
     ) -> None:
         self._listener = listener
         self._source = source
@@ -166,11 +170,13 @@ class Feed:
     @property
     def is_at_rest(self) -> bool:
         """The listener has been told all there is to tell."""
-        return not self._wake.is_set() and not self._has_news
+        return not self._wake.is_set() and not self._has_updates
 
     @property
-    def _has_news(self) -> bool:
-        return self.next_offset < self._source.committed_offset or (self._leader is not None and self._may_tell_leader)
+    def _has_updates(self) -> bool:
+        return self.next_offset < self._source.committed_offset or (
+            self._leader is not None and self._may_notify_leader
+        )
 
     async def _run(self) -> None:
         try:
@@ -185,20 +191,20 @@ class Feed:
             self._on_fault(fault)
 
     async def _advance(self) -> None:
-        self._tell_leader()
+        self._notify_leader()
         while self.next_offset < self._source.committed_offset:
             if not await self._load_snapshot():
-                await self._tell_batches()
-            self._tell_leader()
+                await self._deliver_batches()
+            self._notify_leader()
 
     @property
-    def _may_tell_leader(self) -> bool:
+    def _may_notify_leader(self) -> bool:
         leader = self._leader
         return leader is not None and (leader.start_offset is None or self.next_offset > leader.start_offset)
 
-    def _tell_leader(self) -> None:
+    def _notify_leader(self) -> None:
         leader = self._leader
-        if leader is not None and self._may_tell_leader:
+        if leader is not None and self._may_notify_leader:
             self._leader = None
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
@@ -219,19 +225,19 @@ class Feed:
             self._listener.on_load_snapshot(snapshot)
         return True
 
-    async def _tell_batches(self) -> None:
+    async def _deliver_batches(self) -> None:
         batch = self._source.appended(self.next_offset)
         if batch is not None and batch.last_offset < self._source.committed_offset:
-            self._tell(batch)
+            self._deliver(batch)
             await self._maybe_pause()
             return
         for read in self._intact(await self._source.read_committed(self.next_offset, READ_SIZE_BYTES)):
             if read.last_offset >= self.next_offset:
-                self._tell(committed_batch(read))
-                self._tell_leader()
+                self._deliver(committed_batch(read))
+                self._notify_leader()
                 await self._maybe_pause()
 
-    def _tell(self, batch: CommittedBatch) -> None:
+    def _deliver(self, batch: CommittedBatch) -> None:
         assert batch.base_offset == self.next_offset, (batch, self.next_offset)
         self.next_offset = batch.last_offset + 1
         self._listener.on_commit(batch)

@@ -194,7 +194,7 @@ class RawSnapshotReader(Protocol):
     def read(self, position: int, max_bytes: int) -> bytes: ...
 
 
-class NoRoom(Exception):
+class NoSpaceError(Exception):
     """An append has failed and left nothing behind, because the disk is full for example. The same append may succeed
     later."""
 

@@ -8,18 +8,18 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final
 
-REMEMBERED_MAX: Final = 100  # lines that other nodes cause count as well, so there has to be a limit
+KEYS_MAX: Final = 100  # lines that other nodes cause count as well, so there has to be a limit
 
 
 class LogThrottle:
     def __init__(self, period: float) -> None:
         self._period = period
-        self._said: dict[Hashable, float] = {}
+        self._logged_at: dict[Hashable, float] = {}
 
-    def is_due(self, what: Hashable, now: float) -> bool:
+    def is_due(self, key: Hashable, now: float) -> bool:
         """Whether to log this now. If so, it is not due again before the period is over."""
-        self._said = {each: at for each, at in self._said.items() if now - at < self._period}
-        if what in self._said or len(self._said) >= REMEMBERED_MAX:
+        self._logged_at = {each: at for each, at in self._logged_at.items() if now - at < self._period}
+        if key in self._logged_at or len(self._logged_at) >= KEYS_MAX:
             return False
-        self._said[what] = now
+        self._logged_at[key] = now
         return True

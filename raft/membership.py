@@ -34,7 +34,7 @@ from raft.voters import Address, Endpoints, Node, ReplicaKey, VoterNode, VoterSe
 if TYPE_CHECKING:
     from raft.quorum import Quorum
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
 """The last voter begins so far above its own epoch, and so above those that the lost voters reached without it."""
@@ -284,7 +284,7 @@ def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
         _finish_remove(quorum, leader, ErrorCode.NONE)
     voters_offset = quorum.membership.voters_offset
     if not quorum.is_voter and voters_offset is not None and leader.high_watermark > voters_offset:
-        log.info("no longer a voter; resigning from epoch %d", leader.epoch)
+        logger.info("no longer a voter; resigning from epoch %d", leader.epoch)
         leader.is_resign_requested = True
 
 
@@ -392,9 +392,9 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     )
     if not is_due:
         return None
-    namesake = quorum.membership.voters.get(config.node_id)
-    if namesake is not None:
-        old_key = namesake.key
+    same_id = quorum.membership.voters.get(config.node_id)
+    if same_id is not None:
+        old_key = same_id.key
         return _send_to_leader(quorum, follower, lambda: rpc.remove_voter_request(config.cluster_id, old_key))
     return _send_to_leader(
         quorum,
@@ -432,7 +432,7 @@ def on_update_voter_response(quorum: Quorum, event: ResponseArrived, response: U
         follower.fetch_at_ms = quorum.now.ms + quorum.config.fetch_timeout_ms
         follower.has_fetched = True
         return True
-    log.warning("%s refused to update this voter: %s", event.node, error.name)
+    logger.warning("%s refused to update this voter: %s", event.node, error.name)
     return False
 
 
@@ -450,7 +450,7 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
     error = rpc.error_code(code)
     if error == ErrorCode.NONE or error in expected:
         return True
-    log.warning("the leader refused a change of the voters: %s", error.name)
+    logger.warning("the leader refused a change of the voters: %s", error.name)
     return False
 
 

@@ -10,8 +10,8 @@ the table below; who asks for a move is `elections.py`, `replication.py`, `membe
     Leader       appends, answers fetches, commits         Resigned     led this epoch, and never will again
 
 A voter goes round all six; an observer (not in the voter set) is only ever Unattached or Follower, unless it was
-removed a moment ago (`may_stand`). A quorum of one takes the same way, all in its first step: Unattached or Resigned,
-Prospective, Candidate, Leader.
+removed a moment ago (`may_start_election`). A quorum of one takes the same way, all in its first step: Unattached or
+Resigned, Prospective, Candidate, Leader.
 
 Invariants, asserted here: the epoch never goes back; one vote an epoch; one leader an epoch; the high watermark never
 goes back; nothing below it is cut. Every change of (epoch, leader, vote) is a PersistElection ahead of all that depends
@@ -29,7 +29,7 @@ from protocol.errors import ErrorCode
 from protocol.schema import Message
 from raft import dispatch, elections, membership, replication
 from raft.candidate import Candidate, EpochElection, Nominee, Prospective
-from raft.connections import INFINITY, Connections, Random
+from raft.connections import INFINITY, Random, RequestManager
 from raft.events import (
     AbandonSnapshot,
     AdvanceHighWatermark,
@@ -47,7 +47,7 @@ from raft.events import (
     Now,
     PersistElection,
     QuorumConfig,
-    QuorumFault,
+    QuorumInvariantError,
     RequestArrived,
     ResignRequested,
     ResponseArrived,
@@ -65,13 +65,13 @@ from raft.follower import Follower, Unattached
 from raft.leader import Leader, Resigned, initial_progress
 from raft.log import LogOutline
 from raft.log_throttle import LogThrottle
+from raft.peer_errors import PeerErrorLog
 from raft.quorum_state import ElectionState
 from raft.records import ControlRecord, control_batch, leader_change_records
 from raft.rpc import Leadership
-from raft.troubles import Troubles
 from raft.voters import Address, Endpoints, Membership, Node, ReplicaKey
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 State: TypeAlias = Unattached | Prospective | Candidate | Leader | Follower | Resigned
 
@@ -87,8 +87,8 @@ TRANSITIONS: Final[dict[type[State], frozenset[type[State]]]] = {
 }
 
 _FIRST_BOOTSTRAP_ID: Final = -2
-TURNS: Final = 5  # so many voters may stand early, one after the other, within an election timeout
-TOLD_AGAIN_MS: Final = 60_000
+EARLY_ELECTION_SLOTS: Final = 5  # so many voters may stand early, one after the other, within an election timeout
+LOG_INTERVAL_MS: Final = 60_000
 EARLY_TRIES_MAX: Final = 10  # in an epoch; each refused connection counts as one
 
 
@@ -107,7 +107,7 @@ class Quorum:
         outline: LogOutline,
         election: ElectionState | None,
         random: Random,
-        troubles: Troubles | None = None,
+        peer_errors: PeerErrorLog | None = None,
     ) -> None:
         self.config = config
         self.membership = membership
@@ -119,13 +119,13 @@ class Quorum:
         self.leader_heard_ms = -INFINITY  # when a leader last answered a fetch, or this node last had a majority
         self.upgrade_error: ErrorCode | None = None
         self.is_closed = False
-        self.namesake_epoch = 0  # the last epoch that another process with our id has led, as others say
-        self.log_throttle = LogThrottle(TOLD_AGAIN_MS)
-        self.election_log_throttle = LogThrottle(TOLD_AGAIN_MS)
+        self.duplicate_id_epoch = 0  # the last epoch that another process with our id has led, as others say
+        self.log_throttle = LogThrottle(LOG_INTERVAL_MS)
+        self.election_log_throttle = LogThrottle(LOG_INTERVAL_MS)
         """For the lines about elections. A member that waits for others goes through the same states again and again,
         and asks for votes every second."""
-        self.troubles = troubles or Troubles(log, lambda: self.now.ms / 1000)
-        self.connections = Connections(
+        self.peer_errors = peer_errors or PeerErrorLog(logger, lambda: self.now.ms / 1000)
+        self.connections = RequestManager(
             self._bootstrap_nodes(), config.retry_backoff_ms, config.request_timeout_ms, random
         )
         self.pending_fetches: dict[int, replication.PendingFetch] = {}
@@ -177,7 +177,7 @@ class Quorum:
         return self.membership.voters.is_only_voter(self.config.replica_key)
 
     @property
-    def may_stand(self) -> bool:
+    def may_start_election(self) -> bool:
         """Whether this node may stand for election. A voter may. So may a node whose removal is not known to be
         committed: if nobody else has the record of its removal, no other log is complete enough to win an election.
         Kafka does not let it stand, and such a quorum never has a leader again."""
@@ -218,14 +218,14 @@ class Quorum:
     def _initial_state(self, election: ElectionState) -> State:
         config = self.config
         if election.epoch < self.outline.last_epoch:
-            log.warning("quorum-state is at epoch %d, behind the log's %d", election.epoch, self.outline.last_epoch)
+            logger.warning("quorum-state is at epoch %d, behind the log's %d", election.epoch, self.outline.last_epoch)
             return Unattached(self.outline.last_epoch, self._election_timeout())
         if election.leader_id == config.node_id:
             # An offset and an epoch name one record for ever. Records that were not synced before a crash may be gone,
             # so this node must neither lead this epoch again nor vote in it.
             peers = {voter_id for voter_id in self.membership.voters.ids if voter_id != config.node_id}
             return Resigned(election.epoch, config.node_id, config.endpoints, self._random_timeout(), peers)
-        if election.is_voted_candidate(config.replica_key) and self.may_stand:
+        if election.is_voted_candidate(config.replica_key) and self.may_start_election:
             tally = EpochElection(self.membership.voters, config.replica_key)
             return Candidate(election.epoch, tally, self._election_timeout(), config.replica_key)
         endpoints = Endpoints()
@@ -391,7 +391,7 @@ class Quorum:
 
     def truncate_to(self, offset: int) -> None:
         if offset < self.committed_offset:
-            raise QuorumFault(
+            raise QuorumInvariantError(
                 f"the leader's log parts from ours at {offset}, below the high watermark: the quorum has lost metadata "
                 "that this node has applied. Restart the node to take the leader's. If that ends here again, start it "
                 "with empty directories"
@@ -427,7 +427,7 @@ class Quorum:
         self._announce()
         line = f"{type(new).__name__}, epoch {new.epoch}, leader {new.leader_id}"
         if self.election_log_throttle.is_due(line, self.now.ms):
-            log.info("%s", line)
+            logger.info("%s", line)
 
     def _leave(self, old: State) -> None:
         if isinstance(old, Leader):
@@ -439,13 +439,13 @@ class Quorum:
 
     def _election_timeout(self) -> float:
         """Return when to stand for election. An observer never does."""
-        return self._random_timeout() if self.may_stand else INFINITY
+        return self._random_timeout() if self.may_start_election else INFINITY
 
     def _random_timeout(self) -> float:
         timeout_ms = max(1, self.config.election_timeout_ms)
         return self.now.ms + timeout_ms + self._random.randrange(0, timeout_ms)
 
-    def may_stand_early(self) -> bool:
+    def may_start_early_election(self) -> bool:
         """Count one more attempt to stand early in this epoch. Returns whether it is allowed."""
         epoch, tries = self._early_tries
         tries = tries + 1 if epoch == self.epoch else 1
@@ -460,7 +460,7 @@ class Quorum:
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)
         timeout_ms = self.config.election_timeout_ms
-        wait_ms = min(turn * timeout_ms // TURNS, timeout_ms)
+        wait_ms = min(turn * timeout_ms // EARLY_ELECTION_SLOTS, timeout_ms)
         return self.now.ms + wait_ms + self._random.randrange(0, max(1, timeout_ms // 20))
 
     def maybe_transition(self, leader_id: int | None, epoch: int, endpoints: Endpoints) -> bool:
@@ -470,7 +470,7 @@ class Quorum:
             return True
         if not self._is_consistent(leader_id, epoch):
             if self.log_throttle.is_due((leader_id, epoch), self.now.ms):
-                log.error("leader %s of epoch %d contradicts %s", leader_id, epoch, self.state)
+                logger.error("leader %s of epoch %d contradicts %s", leader_id, epoch, self.state)
             return False
         if epoch > self.epoch and (leader_id is None or not endpoints):
             self.transition_to_unattached(epoch, leader_id)
@@ -493,7 +493,7 @@ class Quorum:
     def transition_to_unattached(self, epoch: int, leader_id: int | None = None) -> None:
         old = self.state
         assert epoch > old.epoch or (epoch == old.epoch and isinstance(old, Prospective)), (old, epoch)
-        if not self.may_stand:
+        if not self.may_start_election:
             election_at_ms = INFINITY
         elif isinstance(old, Prospective):
             election_at_ms = self._election_timeout() if old.election.is_rejected else old.election_at_ms
@@ -522,7 +522,7 @@ class Quorum:
 
     def transition_to_prospective(self) -> None:
         old = self.state
-        assert self.may_stand and not self.installing
+        assert self.may_start_election and not self.installing
         new = Prospective(
             old.epoch,
             EpochElection(self.membership.voters, self.config.replica_key),
@@ -540,7 +540,7 @@ class Quorum:
 
     def transition_to_candidate(self) -> None:
         old = self.state
-        assert self.may_stand and isinstance(old, Prospective), old
+        assert self.may_start_election and isinstance(old, Prospective), old
         election = EpochElection(self.membership.voters, self.config.replica_key)
         new = Candidate(old.epoch + 1, election, self._election_timeout(), self.config.replica_key, old.high_watermark)
         self._transition(new)
@@ -562,7 +562,7 @@ class Quorum:
 
     def _transition_to_leader(self, candidate: Candidate) -> None:
         """Lead, and begin the epoch with a record of it. Without that record nothing could be committed."""
-        assert self.may_stand
+        assert self.may_start_election
         config = self.config
         voters = self.membership.voters
         leader = Leader(
@@ -637,7 +637,7 @@ class Quorum:
             return self.now.ms
         return min(
             membership.expire_pending(self, leader),
-            elections.remind_voters(self, leader),
+            elections.send_begin_quorum_epochs(self, leader),
             leader.check_quorum_deadline_ms,
         )
 
@@ -653,7 +653,7 @@ class Quorum:
         return min(elections.request_votes(self, nominee), nominee.election_at_ms)
 
     def _poll_unattached(self, state: Unattached) -> float:
-        if not self.may_stand:
+        if not self.may_start_election:
             return replication.fetch_from_bootstrap(self)
         if self._shutdown_at_ms is not None:
             return self._shutdown_at_ms

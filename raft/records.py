@@ -132,7 +132,7 @@ def control_batch(records: Sequence[ControlRecord], base_offset: int, epoch: int
     return builder.build()
 
 
-class BatchTooLarge(Exception):
+class BatchTooLargeError(Exception):
     """The records do not fit into one batch, so they could not be written atomically."""
 
 
@@ -157,7 +157,7 @@ class DataBatch:
         self.records.append(record)
         self._builder.append(0, None, encode_metadata_record(*record))
         if self._builder.size > self._max_size_bytes:
-            raise BatchTooLarge(
+            raise BatchTooLargeError(
                 f"{len(self.records)} records take more than the {self._max_size_bytes} bytes of a batch"
             )
 

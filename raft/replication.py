@@ -27,8 +27,8 @@ from raft.events import (
     AppendAsFollower,
     AppendSnapshot,
     BeginSnapshot,
+    DuplicateNodeIdError,
     InstallSnapshot,
-    NodeIdTaken,
     RequestArrived,
     ResponseArrived,
     SendRecords,
@@ -44,7 +44,7 @@ from raft.voters import BOOTSTRAP_OFFSET, Endpoints, Node, ReplicaKey
 if TYPE_CHECKING:
     from raft.quorum import Quorum
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
 """Records that come so soon after an answer which held everything have been written since that answer."""
@@ -75,7 +75,7 @@ def on_fetch_request(quorum: Quorum, event: RequestArrived, request: FetchReques
     if validation.kind is ValidationKind.VALID:
         _on_progress(quorum, request, partition)
     wait_ms = request.max_wait_ms
-    if not _answer_fetch(quorum, event, request, is_final=wait_ms == 0):
+    if not _try_complete_fetch(quorum, event, request, is_final=wait_ms == 0):
         expires_at_ms = quorum.now.ms + wait_ms
         quorum.pending_fetches[event.request_id] = PendingFetch(event, request, expires_at_ms)
 
@@ -104,8 +104,8 @@ def _check_fetch(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
         return ErrorCode.INVALID_REQUEST
     error = checks.check_leader_request(quorum, partition.current_leader_epoch)
     if error == ErrorCode.NONE and rpc.fetch_replica_id(request) == quorum.config.node_id:
-        if quorum.log_throttle.is_due("namesake", quorum.now.ms):
-            log.error("another process with this node's id fetches from it: node.id=%d", quorum.config.node_id)
+        if quorum.log_throttle.is_due("duplicate id", quorum.now.ms):
+            logger.error("another process with this node's id fetches from it: node.id=%d", quorum.config.node_id)
         return ErrorCode.UNKNOWN_SERVER_ERROR
     return error
 
@@ -131,14 +131,14 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
     if replica_id < 0 or not isinstance(leader, Leader):
         return  # a debugging tool sent this, not a replica
     key = ReplicaKey.of(replica_id, partition.replica_directory_id)
-    namesakes = leader.namesakes(key)
-    if namesakes is not None:
-        disagreements.on_namesakes(quorum, replica_id, namesakes)
+    duplicate_directories = leader.duplicate_directories(key)
+    if duplicate_directories is not None:
+        disagreements.on_duplicate_id(quorum, replica_id, duplicate_directories)
     if leader.on_fetch(key, partition.fetch_offset, quorum.outline.end_offset, quorum.now):
         quorum.on_high_watermark(leader)
 
 
-def _answer_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
+def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
     """Answer the fetch if there is anything to say, or if this is the last chance. Returns False if it was not
     answered."""
     partition = request.topics[0].partitions[0]
@@ -179,7 +179,7 @@ def complete_pending_fetches(quorum: Quorum, high_watermark_rose: bool = False) 
     """Answer the fetches that wait, because there are new records or a new high watermark. All of them hear of a new
     high watermark."""
     for request_id, pending in list(quorum.pending_fetches.items()):
-        if _answer_fetch(quorum, pending.event, pending.request, is_final=high_watermark_rose):
+        if _try_complete_fetch(quorum, pending.event, pending.request, is_final=high_watermark_rose):
             del quorum.pending_fetches[request_id]
 
 
@@ -187,7 +187,7 @@ def expire_pending_fetches(quorum: Quorum) -> None:
     for request_id, pending in list(quorum.pending_fetches.items()):
         if quorum.now.ms >= pending.expires_at_ms:
             del quorum.pending_fetches[request_id]
-            _answer_fetch(quorum, pending.event, pending.request, is_final=True)
+            _try_complete_fetch(quorum, pending.event, pending.request, is_final=True)
 
 
 def fail_pending_fetches(quorum: Quorum) -> None:
@@ -203,13 +203,13 @@ def fail_pending_fetches(quorum: Quorum) -> None:
 
 
 def poll_follower(quorum: Quorum, follower: Follower) -> float:
-    if quorum.may_stand and quorum.now.ms >= follower.fetch_at_ms:
-        log.info("no successful fetch from leader %d in time", follower.leader_id)
+    if quorum.may_start_election and quorum.now.ms >= follower.fetch_at_ms:
+        logger.info("no successful fetch from leader %d in time", follower.leader_id)
         quorum.transition_to_prospective()
         return quorum.now.ms
     tell_leader = membership.maybe_update_voter if quorum.is_voter else membership.maybe_join
     retry_at_ms = tell_leader(quorum, follower) or _fetch(quorum, follower)
-    return min(retry_at_ms, follower.fetch_at_ms) if quorum.may_stand else retry_at_ms
+    return min(retry_at_ms, follower.fetch_at_ms) if quorum.may_start_election else retry_at_ms
 
 
 def _fetch(quorum: Quorum, follower: Follower) -> float:
@@ -250,7 +250,7 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
         return rpc.fetch_request(
             config.cluster_id,
             config.replica_key,
-            max(quorum.epoch, quorum.namesake_epoch),
+            max(quorum.epoch, quorum.duplicate_id_epoch),
             quorum.outline.end,
             quorum.state.high_watermark,
             max_bytes=config.fetch_max_bytes,
@@ -271,8 +271,8 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     endpoints = rpc.responded_endpoints(quorum.config.listener_name, current.leader_id, response.node_endpoints)
     error = rpc.error_code(partition.error_code)
     if leader_id == quorum.config.node_id and current.leader_epoch >= quorum.epoch:
-        return _on_namesake(quorum, event.node, current.leader_epoch, error)
-    if error == ErrorCode.UNKNOWN_LEADER_EPOCH and quorum.namesake_epoch > quorum.epoch:
+        return _on_duplicate_id(quorum, event.node, current.leader_epoch, error)
+    if error == ErrorCode.UNKNOWN_LEADER_EPOCH and quorum.duplicate_id_epoch > quorum.epoch:
         return False  # this node itself may be among those that it asks, for example
     handled = checks.handle_common(quorum, error, leader_id, current.leader_epoch, endpoints, event.node)
     if handled is not None:
@@ -283,21 +283,21 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     return _on_fetched(quorum, follower, partition)
 
 
-def _on_namesake(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
+def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
     """Handle an answer that says that this node leads, which it does not know of. The others may mean a process that is
     gone, such as this node before it lost its disk, because they have not elected another leader yet. Only the leader's
     own answer is proof. It alone answers a fetch in its epoch, which all others refuse, so this node names that epoch
     from now on. Kafka's node ends in either case."""
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
-        raise NodeIdTaken(
+        raise DuplicateNodeIdError(
             f"node.id={config.node_id} is taken: the controller at {node.host}:{node.port}, which leads the quorum, "
             "has the same. Set another node.id for this node; all processes of a cluster differ in it, brokers and "
             "controllers alike"
         )
-    quorum.namesake_epoch = max(quorum.namesake_epoch, epoch)
-    if quorum.log_throttle.is_due(("namesake", epoch), quorum.now.ms):
-        log.info(
+    quorum.duplicate_id_epoch = max(quorum.duplicate_id_epoch, epoch)
+    if quorum.log_throttle.is_due(("duplicate id", epoch), quorum.now.ms):
+        logger.info(
             "%s:%d says that node %d leads epoch %d, which is this node's id: waiting for another leader, or for "
             "an answer of that one",
             node.host,
@@ -315,7 +315,7 @@ def _on_fetched(quorum: Quorum, follower: Follower, partition: FetchResponse.Par
         quorum.truncate_to(quorum.outline.truncation_offset(divergence))
     elif snapshot.epoch >= 0 or snapshot.end_offset >= 0:
         if snapshot.epoch < 0 or snapshot.end_offset < 0:
-            log.error("the leader names an impossible snapshot (%d, %d)", snapshot.end_offset, snapshot.epoch)
+            logger.error("the leader names an impossible snapshot (%d, %d)", snapshot.end_offset, snapshot.epoch)
             return False
         _on_successful_fetch(quorum, follower)
         return _begin_snapshot(quorum, follower, OffsetAndEpoch(snapshot.end_offset, snapshot.epoch))
@@ -344,7 +344,7 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
     if not batches:
         is_empty = len(as_buffer(partition.records)) == 0
         if not is_empty and quorum.log_throttle.is_due(("records", quorum.leader_id), quorum.now.ms):
-            log.error("the records that leader %s sent do not continue the log at %s", quorum.leader_id, outline.end)
+            logger.error("the records that leader %s sent do not continue the log at %s", quorum.leader_id, outline.end)
         return is_empty
     if is_fresh:
         disagreements.on_fresh_record(quorum, batches[0].max_timestamp)
@@ -427,7 +427,7 @@ def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEp
     same."""
     if snapshot_id in quorum.outline.snapshots:
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
-            log.info("the leader names snapshot %s, which is here already", snapshot_id)
+            logger.info("the leader names snapshot %s, which is here already", snapshot_id)
         return False
     follower.fetching_snapshot = FetchingSnapshot(snapshot_id)
     quorum.emit(BeginSnapshot(snapshot_id))
@@ -478,14 +478,14 @@ def _on_snapshot_slice(
     error = rpc.error_code(partition.error_code)
     if error == ErrorCode.SNAPSHOT_NOT_FOUND or (error == ErrorCode.NONE and min(snapshot_id) < 0):
         if quorum.log_throttle.is_due(fetching.snapshot_id, quorum.now.ms):
-            log.info("the leader no longer has snapshot %s; asking it again", fetching.snapshot_id)
+            logger.info("the leader no longer has snapshot %s; asking it again", fetching.snapshot_id)
         _abandon(quorum, follower)
         _on_successful_fetch(quorum, follower)
         return False
     if error != ErrorCode.NONE:
         return disagreements.on_refusal(quorum, event.node, error)
     if snapshot_id != fetching.snapshot_id or partition.position != fetching.position:
-        log.error("asked for %s, got %s at %d", fetching, snapshot_id, partition.position)
+        logger.error("asked for %s, got %s at %d", fetching, snapshot_id, partition.position)
         _abandon(quorum, follower)
         return False
     data = as_buffer(partition.unaligned_records)

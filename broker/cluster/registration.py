@@ -34,7 +34,7 @@ from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from protocol.messages.controller_registration import ControllerRegistrationRequest
-from raft.troubles import TOLD_AFTER_S, Troubles
+from raft.peer_errors import LOG_AFTER_S, PeerErrorLog
 
 logger = logging.getLogger(__name__)
 
@@ -110,7 +110,7 @@ class BrokerLifecycle:
         self._is_ready = False
         self._tells_cordoned = False
         self._unheard_farewells = 0
-        self._troubles = Troubles(logger, clock.monotonic)
+        self._peer_errors = PeerErrorLog(logger, clock.monotonic)
         self._offline_directories: list[Uuid] = []
         self._untold: dict[Uuid, float] = {}
         """Failed directories that the controller has not acknowledged, with the time by which it must."""
@@ -211,14 +211,14 @@ class BrokerLifecycle:
             delay_s = self._heartbeat_interval_s
             try:
                 delay_s = await self._communicate()
-                self._troubles.over(self, "is accepted by the controller")
+                self._peer_errors.resolve(self, "is accepted by the controller")
                 self.is_unsupported = False
             except ApiError as error:
-                self._troubles.report(
+                self._peer_errors.report(
                     self,
                     f"broker {self._identity.broker_id}",
                     f"is not accepted by the controller: {error}",
-                    told_after_s=0.0 if self._epoch == NO_EPOCH else TOLD_AFTER_S,
+                    log_after_s=0.0 if self._epoch == NO_EPOCH else LOG_AFTER_S,
                 )
                 self._maybe_leave_unheard(error)
                 self.is_unsupported = error.code == ErrorCode.UNSUPPORTED_VERSION

@@ -92,8 +92,8 @@ from protocol.metadata.log import (
     EndTransactionRecord,
 )
 from protocol.schema import Message
-from raft.driver import NotLeader
-from raft.records import BatchTooLarge, DataBatch
+from raft.driver import NotLeaderError
+from raft.records import BatchTooLargeError, DataBatch
 
 logger = logging.getLogger(__name__)
 
@@ -343,7 +343,7 @@ class Controller:
                     delta.replay(record[0])
                 batch.add(record)
                 yield
-        except BatchTooLarge as error:
+        except BatchTooLargeError as error:
             raise ApiError(ErrorCode.POLICY_VIOLATION, f"The request asks for too much at once: {error}.") from None
         except Exception as error:
             # No controller is better than a log that cannot be replayed.
@@ -359,7 +359,7 @@ class Controller:
     def _schedule(self, epoch: int, batch: DataBatch) -> int:
         try:
             return self._quorum.schedule_append(epoch, batch)
-        except NotLeader:
+        except NotLeaderError:
             self._renounce()
             raise ApiError(ErrorCode.NOT_CONTROLLER) from None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from raft.troubles import Troubles
+from raft.peer_errors import PeerErrorLog
 
 
 class RetryBackoff:
@@ -14,15 +14,15 @@ class RetryBackoff:
         self._what = what
         self._first_s = first_s
         self._longest_s = longest_s
-        self._troubles = Troubles(log, lambda: asyncio.get_running_loop().time())
+        self._peer_errors = PeerErrorLog(log, lambda: asyncio.get_running_loop().time())
         self._failures = 0
 
     def failed(self, cause: object) -> float:
         """Says that a try has failed, and returns how long to wait before the next."""
-        self._troubles.report(self, self._what, f"fails: {cause}")
+        self._peer_errors.report(self, self._what, f"fails: {cause}")
         self._failures += 1
         return min(self._first_s * 2.0 ** min(self._failures - 1, 30), self._longest_s)
 
     def succeeded(self) -> None:
         self._failures = 0
-        self._troubles.over(self, "succeeds again")
+        self._peer_errors.resolve(self, "succeeds again")

@@ -32,7 +32,7 @@ from broker.metadata.snapshot_files import SnapshotFileReader, SnapshotFileWrite
 from protocol.errors import StorageError
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from raft.events import MAX_BATCH_SIZE_BYTES, METADATA_TOPIC_PARTITION
-from raft.log import Buffer, EpochStart, LogOutline, NoRoom
+from raft.log import Buffer, EpochStart, LogOutline, NoSpaceError
 from raft.snapshots import (
     DELETED_SUFFIX,
     file_name,
@@ -164,13 +164,13 @@ class KafkaMetadataLog:
         try:
             self._log.append_as_raft_leader(batches, leader_epoch=epoch, now_ms=self._now_ms())
         except TransientStorageError as error:
-            raise NoRoom(str(error)) from error
+            raise NoSpaceError(str(error)) from error
 
     def append_as_follower(self, batches: Sequence[Buffer], epoch: int) -> None:
         try:
             self._log.append_as_follower(b"".join(batches), leader_epoch=epoch, now_ms=self._now_ms())
         except TransientStorageError as error:
-            raise NoRoom(str(error)) from error
+            raise NoSpaceError(str(error)) from error
 
     def truncate_to(self, offset: int) -> None:
         self._log.truncate_to(offset, self._now_ms())

@@ -1,6 +1,6 @@
 """Whom this node cannot reach, told by address and node id, with the cause in plain words.
 
-Every attempt of a `Peer` to connect is reported here, whatever it is for; `raft/troubles.py` counts and tells.
+Every attempt of a `Peer` to connect is reported here, whatever it is for; `raft/peer_errors.py` counts and tells.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from broker.metadata.image import MetadataImage
-from raft.troubles import Troubles
+from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Node, VoterSet
 
 OnAttempt = Callable[[str, int, BaseException | None], None]
@@ -23,12 +23,12 @@ _NO_ROUTE: Final = frozenset({errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOST
 class Reachability:
     def __init__(
         self,
-        troubles: Troubles,
+        peer_errors: PeerErrorLog,
         voters: Callable[[], VoterSet],
         image: Callable[[], MetadataImage],
         bootstrap_servers: Iterable[Address],
     ) -> None:
-        self._troubles = troubles
+        self._peer_errors = peer_errors
         self._voters = voters
         self._image = image
         self._bootstrap_servers = frozenset(bootstrap_servers)
@@ -36,9 +36,9 @@ class Reachability:
     def attempted(self, host: str, port: int, error: BaseException | None) -> None:
         key = "connection", host, port
         if error is None:
-            self._troubles.over(key, "is reached again")
+            self._peer_errors.resolve(key, "is reached again")
         else:
-            self._troubles.report(key, self.name(host, port), f"cannot be reached: {cause_of(error)}")
+            self._peer_errors.report(key, self.name(host, port), f"cannot be reached: {cause_of(error)}")
 
     def name(self, host: str, port: int) -> str:
         address = Address(host, port)

@@ -53,7 +53,7 @@ from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
 from protocol.features import supported_features
 from protocol.ids import Uuid
-from raft.events import NodeIdTaken, QuorumFault
+from raft.events import DuplicateNodeIdError, QuorumInvariantError
 from raft.quorum_state import QuorumStateError
 from raft.snapshots import SnapshotError
 from raft.voters import ReplicaKey
@@ -132,7 +132,7 @@ class Node:
         except _REFUSALS as error:
             reason = str(error)
             if isinstance(error, RegistrationError):
-                reason = "; ".join([reason, *self.quorum.troubles.present()])
+                reason = "; ".join([reason, *self.quorum.peer_errors.active_errors()])
             await self.stop()
             raise StartupError(reason) from error
         except BaseException:
@@ -172,7 +172,7 @@ class Node:
         self.dynamic_config = DynamicConfig(self._config, self.security.check)
         if self._config.is_broker:
             self._make_broker(incarnation)
-        self._waiting = WaitReporter(self.quorum.troubles, self._waits_for, lambda: self._is_started)
+        self._waiting = WaitReporter(self.quorum.peer_errors, self._waits_for, lambda: self._is_started)
         self._down.callback(self._waiting.stop)
         self._waiting.start()
         self.is_wired = True
@@ -497,7 +497,13 @@ class Node:
             return
         self._fault = fault
         is_plain = isinstance(
-            fault, UnsupportedMetadataError | NodeIdTaken | QuorumFault | StartupError | StorageError | OSError
+            fault,
+            UnsupportedMetadataError
+            | DuplicateNodeIdError
+            | QuorumInvariantError
+            | StartupError
+            | StorageError
+            | OSError,
         )
         if self._is_started or not is_plain:  # otherwise whoever waits for the start tells why it failed
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
@@ -509,8 +515,8 @@ class Node:
 
 _REFUSALS = (
     UnsupportedMetadataError,
-    NodeIdTaken,
-    QuorumFault,
+    DuplicateNodeIdError,
+    QuorumInvariantError,
     RegistrationError,
     DirectoryError,
     QuorumStateError,

@@ -41,8 +41,8 @@ from protocol.features import supported_features
 from protocol.ids import Uuid
 from raft.driver import RaftDriver
 from raft.events import QuorumConfig
+from raft.peer_errors import PeerErrorLog
 from raft.quorum_state import FILE_NAME, QuorumStateFile
-from raft.troubles import Troubles
 from raft.voters import NO_VOTERS, Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 from storage.identity import ignores_letter_case
 
@@ -96,10 +96,10 @@ class QuorumMember:
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
         bootstrap = await executor.run(read_bootstrap, files, directory)
-        self.troubles = Troubles(_logger, clock.monotonic)
+        self.peer_errors = PeerErrorLog(_logger, clock.monotonic)
         quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints)
         self.reachability = Reachability(
-            self.troubles, lambda: self.raft.voters, lambda: self.cache.image, quorum_config.bootstrap_servers
+            self.peer_errors, lambda: self.raft.voters, lambda: self.cache.image, quorum_config.bootstrap_servers
         )
         self._transport = RaftTransport(
             config.node_id,
@@ -119,7 +119,7 @@ class QuorumMember:
             on_fault=self._on_fault,
             transport=self._transport,
             append_linger_ms=_append_linger_ms(config),
-            troubles=self.troubles,
+            peer_errors=self.peer_errors,
         )
         self.majority = MajorityMonitor(
             config.node_id, lambda: self.raft.voters, config.controller_listener_names[0], _is_refused

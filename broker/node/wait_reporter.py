@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from raft.troubles import Troubles
+from raft.peer_errors import PeerErrorLog
 
 LOOK_S: Final = 1.0
 START_TOLD_AFTER_S: Final = 5.0
@@ -19,9 +19,11 @@ A_LEADER: Final = "a controller that leads the metadata quorum"
 
 
 class WaitReporter:
-    def __init__(self, troubles: Troubles, what: Callable[[], str | None], is_started: Callable[[], bool]) -> None:
+    def __init__(
+        self, peer_errors: PeerErrorLog, what: Callable[[], str | None], is_started: Callable[[], bool]
+    ) -> None:
         """`what` returns what the node waits for, to stand behind "it waits for"."""
-        self._troubles = troubles
+        self._peer_errors = peer_errors
         self._what = what
         self._is_started = is_started
         self._last: str | None = None
@@ -37,7 +39,7 @@ class WaitReporter:
     def explained(self, problem: str) -> str:
         """Returns the problem with what is known of its causes."""
         what = self._what()
-        return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._troubles.present()])
+        return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._peer_errors.active_errors()])
 
     async def _watch(self) -> None:
         while True:
@@ -47,22 +49,22 @@ class WaitReporter:
     def _report(self) -> None:
         what, last = self._what(), self._last
         if last is not None and what != last:
-            self._troubles.over(_key(last), f"waits no longer for {last}")
+            self._peer_errors.resolve(_key(last), f"waits no longer for {last}")
         self._last = what
         if what is None:
             return
-        causes = self._troubles.present()
+        causes = self._peer_errors.active_errors()
         detail = f": {'; '.join(causes)}" if causes else ""
         if self._is_started():
-            self._troubles.report(_key(what), "this node", f"waits for {what}", detail=detail)
+            self._peer_errors.report(_key(what), "this node", f"waits for {what}", detail=detail)
         else:
-            self._troubles.report(
+            self._peer_errors.report(
                 _key(what),
                 "this node",
                 f"waits for {what}",
                 detail=detail,
                 level=logging.INFO,
-                told_after_s=START_TOLD_AFTER_S,
+                log_after_s=START_TOLD_AFTER_S,
             )
 
 

@@ -14,7 +14,7 @@ from broker.network.peer import Peer
 from broker.replication.leader.delayed import DelayedProduce
 from broker.replication.replica import ACKS_ALL, Replica
 from broker.sharing.sharing import Sharing
-from config.dead_letters import ENABLE, obstacle
+from config.dead_letters import ENABLE, problem_with_topic
 from config.definition import as_int
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -80,7 +80,7 @@ class DeadLetterTopics:
         config = self._node.layers().effective
         prefix = config.errors_deadletterqueue_topic_name_prefix or ""
         may_create = config.errors_deadletterqueue_auto_create_topics_enable
-        if problem := obstacle(name, prefix, may_create=may_create, is_enabled=is_enabled):
+        if problem := problem_with_topic(name, prefix, may_create=may_create, is_enabled=is_enabled):
             raise Unusable(problem)
 
     async def _create(self, name: str) -> None:

@@ -22,7 +22,14 @@ from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all, start_listening
 from client.credentials.outgoing import PLAINTEXT
-from config.gateway import Offer, advertised_host, client_properties, listener_for, offers, protocols_of
+from config.gateway import (
+    ServiceBinding,
+    advertised_host,
+    client_properties,
+    listener_for,
+    protocols_of,
+    service_bindings,
+)
 from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
 from config.services import APIS, CONSOLE
@@ -47,7 +54,7 @@ class GatewayLauncher:
     def __init__(self, config: NodeConfig, environment: Environment) -> None:
         self._config = config
         self._environment = environment
-        self._bound: dict[socket.socket, Offer] = {}
+        self._bound: dict[socket.socket, ServiceBinding] = {}
         self._channel: socket.socket | None = None
         """Our end of the standard input of the process. It ends with the process."""
         self._process: subprocess.Popen[bytes] | None = None
@@ -60,48 +67,48 @@ class GatewayLauncher:
 
     async def bind(self) -> None:
         """Takes the ports of the node's services. Raises StartupError or ConfigError."""
-        for offer in list(offers(self._config)):
+        for binding in list(service_bindings(self._config)):
             try:
-                self._bound[await _listen(offer)] = offer
+                self._bound[await _listen(binding)] = binding
             except OSError as error:
                 self._release()
-                raise StartupError(f"{offer.key}: {error.strerror or error}") from None
+                raise StartupError(f"{binding.key}: {error.strerror or error}") from None
 
     def open(self, endpoints: Sequence[Endpoint]) -> None:
         """Logs the addresses, and waits for the first connection. `endpoints` are the listeners of the node."""
         orders = []
         is_secured = any(each.security_protocol != PLAINTEXT for each in endpoints)
-        for bound, offer in list(self._bound.items()):
-            protocols = protocols_of(offer)
+        for bound, binding in list(self._bound.items()):
+            protocols = protocols_of(binding)
             listener = listener_for(self._config, endpoints, protocols)
             if listener is None:
-                logger.warning("there is no %s: %s", _title(offer), _unavailable_reason(offer, protocols))
+                logger.warning("there is no %s: %s", _title(binding), _unavailable_reason(binding, protocols))
                 del self._bound[bound]
                 bound.close()
             else:
-                orders.append(self._launch_message_for(bound, offer, listener))
-                if offer.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
+                orders.append(self._launch_message_for(bound, binding, listener))
+                if binding.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
                     logger.warning(
-                        "anyone who reaches the %s uses listener %s without a login", _title(offer), listener
+                        "anyone who reaches the %s uses listener %s without a login", _title(binding), listener
                     )
         self._launch_message = msgspec.json.encode(orders)
         self._watch()
 
-    def _launch_message_for(self, bound: socket.socket, offer: Offer, listener: Endpoint) -> dict[str, Any]:
+    def _launch_message_for(self, bound: socket.socket, binding: ServiceBinding, listener: Endpoint) -> dict[str, Any]:
         host, port = bound.getsockname()[:2]
         ip = ip_address(host)
-        needs_key = offer.name == CONSOLE and _is_open_to_others(bound, listener)
+        needs_key = binding.name == CONSOLE and _is_open_to_others(bound, listener)
         key = uuid_to_string(self._environment.random.uuid()) if needs_key else ""
-        scheme = "https" if any(each.startswith("ssl.keystore.") for each in offer.properties) else "http"
-        url = self.urls[offer.name] = f"{scheme}://{HostPort('127.0.0.1' if ip.is_unspecified else host, port)}"
-        logger.info("the %s is at %s/%s", _title(offer), url, key and f"?access_key={key}")
+        scheme = "https" if any(each.startswith("ssl.keystore.") for each in binding.properties) else "http"
+        url = self.urls[binding.name] = f"{scheme}://{HostPort('127.0.0.1' if ip.is_unspecified else host, port)}"
+        logger.info("the %s is at %s/%s", _title(binding), url, key and f"?access_key={key}")
         return {
-            "name": offer.name,
+            "name": binding.name,
             "descriptor": bound.fileno(),
             "url": url,
-            "host": (ip.is_unspecified and advertised_host(self._config, listener)) or offer.host,
+            "host": (ip.is_unspecified and advertised_host(self._config, listener)) or binding.host,
             "client": client_properties(self._config, listener),
-            "properties": offer.properties,
+            "properties": binding.properties,
             "is_read_only": self._config.console_read_only,
             "key": key,
         }
@@ -188,20 +195,20 @@ class GatewayLauncher:
             self._watch()
 
 
-async def _listen(offer: Offer) -> socket.socket:
+async def _listen(binding: ServiceBinding) -> socket.socket:
     """Returns a socket at the first port that is free. Raises OSError."""
-    *others, last = offer.ports
+    *others, last = binding.ports
     for port in others:
         with suppress(OSError):
-            return _listen_at(offer.host, port)
+            return _listen_at(binding.host, port)
     for _ in range(BIND_TRIES):
         try:
-            return _listen_at(offer.host, last)
+            return _listen_at(binding.host, last)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
         await asyncio.sleep(BIND_PAUSE_S)
-    return _listen_at(offer.host, last)
+    return _listen_at(binding.host, last)
 
 
 def _listen_at(host: str, port: int) -> socket.socket:
@@ -219,13 +226,13 @@ def _is_open_to_others(bound: socket.socket, listener: Endpoint) -> bool:
     return listener.security_protocol == PLAINTEXT and not ip_address(bound.getsockname()[0]).is_loopback
 
 
-def _title(offer: Offer) -> str:
-    return APIS[offer.name].title if offer.name in APIS else offer.name
+def _title(binding: ServiceBinding) -> str:
+    return APIS[binding.name].title if binding.name in APIS else binding.name
 
 
-def _unavailable_reason(offer: Offer, protocols: Sequence[str]) -> str:
+def _unavailable_reason(binding: ServiceBinding, protocols: Sequence[str]) -> str:
     lack = f"it needs a {' or '.join(protocols)} listener for clients"
-    if offer.name == CONSOLE:
+    if binding.name == CONSOLE:
         return f"{lack}. `barnabas console --command-config FILE` brings a certificate"
-    keys = f"{APIS[offer.name].client}security.protocol"
-    return f"{lack}. For another listener, put {keys} and a login into the file of gateway.{offer.name}.config"
+    keys = f"{APIS[binding.name].client}security.protocol"
+    return f"{lack}. For another listener, put {keys} and a login into the file of gateway.{binding.name}.config"

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from client.addresses import Address
-from config.properties import UsesZooKeeper, load_node_config
+from config.properties import UsesZooKeeperError, load_node_config
 from tests.compose.files import HERE, PORTS, documents, kafka_services, variables, zookeeper_of
 from zookeeper.discovery.roster import Member, Presence, Roster, View
 from zookeeper.discovery.settings import OldSettings, Place
@@ -51,7 +51,7 @@ def test_the_variables_of_every_node_are_read(name: str) -> None:
 def test_the_first_broker_of_a_zookeeper_founds_a_cluster_and_the_others_join(name: str) -> None:
     views: dict[str, View] = {}
     for service, environ in nodes(FILES[name]).items():
-        with pytest.raises(UsesZooKeeper) as caught:
+        with pytest.raises(UsesZooKeeperError) as caught:
             load_node_config(None, environ)
         old, connect = OldSettings(caught.value.given), caught.value.given["zookeeper.connect"]
         controller, advertised = Address(service, 14092), Address(old.advertised.host or service, old.advertised.port)

@@ -29,7 +29,7 @@ from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
 from protocol.metadata.topics import PartitionRecord, TopicRecord
 from protocol.schema import Message
-from raft.driver import NotLeader
+from raft.driver import NotLeaderError
 from raft.records import DataBatch
 
 # What Apache Kafka 4.3 serves: tests of rules do not wait until all of it is served here.
@@ -229,7 +229,7 @@ class FakeQuorum:
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
         if not self.is_leader or epoch != self.epoch:
-            raise NotLeader
+            raise NotLeaderError
         written = Batch(self.log_end_offset, batch.records, epoch)
         self._write(written)
         if self.commits_at_once:

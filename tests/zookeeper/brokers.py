@@ -16,7 +16,7 @@ from client.client import Client
 from client.cluster import describe_quorum
 from client.errors import ClientError
 from client.settings import Settings
-from config.written import as_properties
+from config.property_writer import as_properties
 from protocol.ids import Uuid
 from storage.checkpoints import MetaProperties
 from storage.files import DiskFiles

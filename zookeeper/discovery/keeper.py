@@ -164,7 +164,7 @@ class Keeper:
                 ", ".join(map(str, step.lost)),
             )
             lost = (ReplicaKey(each, uuid_from_string(directory)) for each, directory in step.lost.items())
-            self._node.quorum.raft.go_on_without(lost)
+            self._node.quorum.raft.force_sole_voter(lost)
 
     def _use_addresses(self) -> None:
         roster, own_id = self._roster, self._config.node_id

@@ -1,4 +1,4 @@
-"""The leader of the quorum gives and takes votes, as `raft/seats.py` decides. It needs no ZooKeeper for that."""
+"""The quorum leader adds and removes voters, as `raft/voter_selection.py` decides. This needs no ZooKeeper."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
 from protocol.schema import Message
 from raft import rpc
-from raft.seats import HEARD_MS, Change, next_change
+from raft.voter_selection import SILENT_AFTER_MS, VoterChange, next_change
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ async def keep_seats(quorum: QuorumMember) -> None:
                 log.info("%s %s", change.key, "becomes a voter" if change.is_added else "is no longer a voter")
 
 
-async def _next(quorum: QuorumMember, leads_since_ms: float) -> Change | None:
+async def _next(quorum: QuorumMember, leads_since_ms: float) -> VoterChange | None:
     response = await _ask(quorum, _DESCRIBE)
     assert isinstance(response, DescribeQuorumResponse)
     state, now_ms = response.topics[0].partitions[0], time.time() * 1000
@@ -50,7 +50,7 @@ async def _next(quorum: QuorumMember, leads_since_ms: float) -> Change | None:
     ready = [
         _key(each)
         for each in state.observers
-        if each.replica_id in controllers and now_ms - each.last_caught_up_timestamp < HEARD_MS
+        if each.replica_id in controllers and now_ms - each.last_caught_up_timestamp < SILENT_AFTER_MS
     ]
     return next_change(voters, ready)
 
@@ -59,7 +59,7 @@ def _key(state: DescribeQuorumResponse.ReplicaState) -> ReplicaKey:
     return ReplicaKey.of(state.replica_id, state.replica_directory_id)
 
 
-async def _make(quorum: QuorumMember, change: Change) -> bool:
+async def _make(quorum: QuorumMember, change: VoterChange) -> bool:
     """Returns whether the change is committed."""
     config = quorum.raft.config
     request: Message = rpc.remove_voter_request(config.cluster_id, change.key)

@@ -24,7 +24,7 @@ from config.listeners import (
 )
 from config.property_file import read_properties, read_text
 from config.property_text import comment_out
-from config.written import as_properties
+from config.property_writer import as_properties
 from config.zookeeper import MIGRATED_CLUSTER, MIGRATED_METADATA, zookeeper_keys
 from storage.checkpoints import decode_meta_properties
 from zookeeper.migration.errors import MigrationError

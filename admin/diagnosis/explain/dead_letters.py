@@ -12,7 +12,7 @@ from client.errors import RefusedError, UnsupportedApiError
 from client.features import describe_features
 from client.groups import Group
 from client.offsets import leaders
-from config.dead_letters import AUTO_CREATE, DEAD_LETTERS_VERSION, ENABLE, PREFIX, TOPIC_NAME, obstacle
+from config.dead_letters import AUTO_CREATE, DEAD_LETTERS_VERSION, ENABLE, PREFIX, TOPIC_NAME, problem_with_topic
 from protocol.features import SHARE_VERSION
 
 
@@ -47,7 +47,7 @@ def _check_topic(client: Client, name: str, broker: int) -> DeadLetters:
     there = leaders(client, [name])
     is_enabled = _is_true(_values(client, Resource(TOPIC, name), ENABLE).get(ENABLE)) if there else None
     may_create = _is_true(of_broker.get(AUTO_CREATE))
-    found = obstacle(name, of_broker.get(PREFIX) or "", may_create=may_create, is_enabled=is_enabled)
+    found = problem_with_topic(name, of_broker.get(PREFIX) or "", may_create=may_create, is_enabled=is_enabled)
     return DeadLetters(topic=name, obstacle=found, has_leaders=None not in there.values())
 
 

@@ -22,7 +22,7 @@ from broker.controller.configs import operate
 from broker.environment.deferred import then
 from broker.environment.time_slicing import done, result_of
 from broker.metadata.image import ConfigResource, ResourceType
-from config.broker_changes import is_of_stores, usable
+from config.broker_changes import is_store_key, usable_settings
 from config.definition import ConfigError
 from protocol.acls import Operation
 from protocol.acls import ResourceType as AclResource
@@ -63,7 +63,7 @@ def alter(
         _authorize(resource, context)
         return is_done_here(resource)
 
-    if any(is_of_stores(each.name) for resource in request.resources for each in resource.configs):
+    if any(is_store_key(each.name) for resource in request.resources for each in resource.configs):
         return _alter_stores(request, response, is_done, context)
     return _alter(request, response, is_done, context)
 
@@ -188,7 +188,7 @@ def check_own_id(name: str, context: AnyContext) -> None:
 def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
     """Returns what is stored for a broker, or for all by default, as far as this node can use it."""
     stored = context.node.metadata.image.configs.of(ConfigResource(ResourceType.BROKER, name))
-    return usable(stored, is_cluster_default=not name)
+    return usable_settings(stored, is_cluster_default=not name)
 
 
 def altered_settings(stored: Mapping[str, str], changes: Sequence[tuple[str, int, str | None]]) -> dict[str, str]:

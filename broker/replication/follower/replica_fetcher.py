@@ -36,8 +36,8 @@ from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.schema import UnsupportedVersionError
+from raft.peer_errors import PeerErrorLog
 from raft.rpc import error_code
-from raft.troubles import Troubles
 from storage.failures import TransientStorageError
 from storage.log import AppendInfo
 from storage.validation import UnexpectedAppendOffsetError
@@ -74,7 +74,7 @@ class ReplicaFetcher:
         self._link: LeaderConnection | None = None
         self._endpoint: Endpoint | None = None
         self._failures = 0
-        self._troubles = Troubles(log, self._clock.monotonic)
+        self._peer_errors = PeerErrorLog(log, self._clock.monotonic)
         self.fetches = 0
         self._last_came_s = self._clock.monotonic()
         self._answer_due_s = 0.0
@@ -138,7 +138,7 @@ class ReplicaFetcher:
                 await self._round()
                 if self._failures:
                     self._failures = 0
-                    self._troubles.over(self, "can be fetched from again")
+                    self._peer_errors.resolve(self, "can be fetched from again")
                     self._manager.lost_leaders.heard(self.leader_id)
             except (OSError, ApiError, UnsupportedVersionError) as error:
                 self._say_failed(error)
@@ -155,7 +155,7 @@ class ReplicaFetcher:
         level = logging.INFO if self._failures == 0 else logging.DEBUG
         log.log(level, "%s: broker %d cannot be fetched from: %s", self, self.leader_id, error or repr(error))
         if not isinstance(error, OSError):  # else it is told elsewhere whom this node cannot reach
-            self._troubles.report(self, f"broker {self.leader_id}", f"cannot be fetched from: {error}")
+            self._peer_errors.report(self, f"broker {self.leader_id}", f"cannot be fetched from: {error}")
 
     async def _round(self) -> None:
         machine, now_s = self.machine, self._clock.monotonic()
@@ -265,7 +265,7 @@ class ReplicaFetcher:
             if code != ErrorCode.NONE:
                 cause = f"does not send the offsets of partitions: {code.name}"
                 detail = f", {state.replica.topic_partition} among them"
-                self._troubles.report((self, "offsets", code), f"broker {self.leader_id}", cause, detail=detail)
+                self._peer_errors.report((self, "offsets", code), f"broker {self.leader_id}", cause, detail=detail)
                 self.machine.look_up_failed(state, code, now_s)
                 continue
             self.machine.looked_up(state, start.offset, end.offset, now_s)
@@ -334,7 +334,9 @@ class ReplicaFetcher:
         log.debug("%s: broker %d answers with %s", partition, self.leader_id, name)
         if state.failures > 3:
             cause = f"lets partitions not be fetched: {name}"
-            self._troubles.report((self, code), f"broker {self.leader_id}", cause, detail=f", {partition} among them")
+            self._peer_errors.report(
+                (self, code), f"broker {self.leader_id}", cause, detail=f", {partition} among them"
+            )
 
     async def _append(self, state: FetchState, data: FetchResponse.PartitionData) -> None:
         replica, machine = _replica(state), self.machine

@@ -23,7 +23,7 @@ from protocol.metadata.log import NoOpRecord
 from protocol.records.batch import iter_batches
 from protocol.schema import Message
 from raft import rpc
-from raft.driver import NotLeader, RaftDriver
+from raft.driver import NotLeaderError, RaftDriver
 from raft.events import QuorumConfig
 from raft.listeners import CommittedBatch
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
@@ -367,7 +367,7 @@ async def commits_go_on(ours: OurVoter) -> None:
         if ours.driver.is_leader:
             try:
                 ours.driver.schedule_append(ours.driver.leader_and_epoch.epoch, DataBatch([(NoOpRecord(), 0)]))
-            except NotLeader:
+            except NotLeaderError:
                 return False
         return (ours.driver.high_watermark or 0) > offset + 20
 

@@ -2,7 +2,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from config.broker_changes import alternatives, layered, problems_of_change, usable
+from config.broker_changes import alternatives, merge_layers, problems_of_change, usable_settings
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 
@@ -15,13 +15,13 @@ STATIC = [
 
 def changed(settings: Mapping[str, str], *overrides: str) -> tuple[NodeConfig, NodeConfig]:
     before = load_node_config(overrides=[*STATIC, *overrides]).config
-    return before, before.reconfigured(layered(before.original, settings))
+    return before, before.reconfigured(merge_layers(before.original, settings))
 
 
 def test_the_upper_layer_counts_whatever_name_it_uses() -> None:
-    assert layered({"a": "1", "b": "2"}, {"b": "3"}, {"c": "4"}) == {"a": "1", "b": "3", "c": "4"}
-    assert layered({"log.roll.ms": "1"}, {"log.roll.hours": "2"}) == {"log.roll.hours": "2"}
-    assert layered({"log.flush.scheduler.interval.ms": "1"}, {"log.flush.interval.ms": "2"}) == {
+    assert merge_layers({"a": "1", "b": "2"}, {"b": "3"}, {"c": "4"}) == {"a": "1", "b": "3", "c": "4"}
+    assert merge_layers({"log.roll.ms": "1"}, {"log.roll.hours": "2"}) == {"log.roll.hours": "2"}
+    assert merge_layers({"log.flush.scheduler.interval.ms": "1"}, {"log.flush.interval.ms": "2"}) == {
         "log.flush.interval.ms": "2"
     }
 
@@ -41,14 +41,14 @@ def test_what_is_usable_of_what_is_stored() -> None:
         "ssl.keystore.location": "/x",
         "unheard.of": "1",
     }
-    assert usable(stored, is_cluster_default=True) == {"max.connections": "5", "unheard.of": "1"}
-    assert "cordoned.log.dirs" in usable(stored, is_cluster_default=False)
+    assert usable_settings(stored, is_cluster_default=True) == {"max.connections": "5", "unheard.of": "1"}
+    assert "cordoned.log.dirs" in usable_settings(stored, is_cluster_default=False)
 
 
 def test_of_a_listeners_keys_few_may_be_set_for_all_brokers() -> None:
     stored = {f"listener.name.plaintext.{key}": "5" for key in ("max.connections", "message.max.bytes")}
-    assert list(usable(stored, is_cluster_default=True)) == ["listener.name.plaintext.max.connections"]
-    assert usable(stored, is_cluster_default=False) == stored
+    assert list(usable_settings(stored, is_cluster_default=True)) == ["listener.name.plaintext.max.connections"]
+    assert usable_settings(stored, is_cluster_default=False) == stored
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from config.definition import ConfigError
-from config.gateway import client_properties, listener_for, offers, protocols_of
+from config.gateway import client_properties, listener_for, protocols_of, service_bindings
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from config.services import CONSOLE_PORTS
@@ -29,7 +29,7 @@ SECURED = (
 
 
 def ports_of(config: NodeConfig) -> dict[str, Sequence[int]]:
-    return {offer.name: tuple(offer.ports) for offer in offers(config)}
+    return {offer.name: tuple(offer.ports) for offer in service_bindings(config)}
 
 
 def test_a_plain_node_has_all_three_and_leaves_the_ports_of_others_alone() -> None:
@@ -62,7 +62,9 @@ def test_a_file_has_to_ask_for_them(tmp_path: Path) -> None:
 
 
 def clients_of(config: NodeConfig) -> dict[str, dict[str, str]]:
-    found = {offer.name: listener_for(config, config.listeners, protocols_of(offer)) for offer in offers(config)}
+    found = {
+        offer.name: listener_for(config, config.listeners, protocols_of(offer)) for offer in service_bindings(config)
+    }
     return {name: client_properties(config, listener) for name, listener in found.items() if listener}
 
 

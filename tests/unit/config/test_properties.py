@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from config.definition import ConfigError
 from config.listeners import Endpoint, HostPort, Voter
-from config.properties import Loaded, load_node_config
+from config.properties import LoadedConfig, load_node_config
 from config.property_text import parse_properties
 from config.single_node import is_single_node
 from config.variables import key_of_variable
@@ -95,11 +95,11 @@ def test_names_of_variables(variable: str, key: str) -> None:
     assert key_of_variable(variable) == key
 
 
-def load(*overrides: str, environ: Mapping[str, str] | None = None, ignore: tuple[str, ...] = ()) -> Loaded:
+def load(*overrides: str, environ: Mapping[str, str] | None = None, ignore: tuple[str, ...] = ()) -> LoadedConfig:
     return load_node_config(None, environ, overrides, ignore)
 
 
-def load_text(tmp_path: Path, text: str, *overrides: str, environ: Mapping[str, str] | None = None) -> Loaded:
+def load_text(tmp_path: Path, text: str, *overrides: str, environ: Mapping[str, str] | None = None) -> LoadedConfig:
     file = tmp_path / "server.properties"
     file.write_text(text)
     return load_node_config(file, environ, overrides)

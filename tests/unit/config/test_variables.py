@@ -9,7 +9,7 @@ import pytest
 from config.authorizer import STANDARD, allows_without_acl, super_users
 from config.definition import ConfigError
 from config.node_config import NodeConfig
-from config.properties import UsesZooKeeper, load_node_config
+from config.properties import UsesZooKeeperError, load_node_config
 from config.single_node import is_single_node
 from config.variables import cluster_id_for_new_directories, taken_from_environment
 
@@ -122,7 +122,7 @@ def test_a_lone_node_needs_no_controller_in_listeners_and_protocol_map() -> None
 @pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
 def test_a_node_of_a_zookeeper_cluster_has_to_ask_there(prefix: str) -> None:
     environ = {f"{prefix}BROKER_ID": "2", f"{prefix}ZOOKEEPER_CONNECT": "zookeeper:2181"}
-    with pytest.raises(UsesZooKeeper) as caught:
+    with pytest.raises(UsesZooKeeperError) as caught:
         config_of(environ)
     assert caught.value.given.items() >= {"broker.id": "2", "zookeeper.connect": "zookeeper:2181"}.items()
     assert config_of({f"{prefix}ZOOKEEPER_CONNECT": " "}).node_id == 1

@@ -13,7 +13,7 @@ from broker.environment.environment import SystemClock
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from protocol.ids import OffsetAndEpoch
 from protocol.metadata.configs import FeatureLevelRecord
-from raft.driver import NotLeader, RaftDriver
+from raft.driver import NotLeaderError, RaftDriver
 from raft.quorum_state import FILE_NAME, QuorumStateFile
 from raft.records import DataBatch
 from raft.snapshots import MembershipAt, SnapshotWriter
@@ -89,7 +89,7 @@ class Process:
             offset = self.driver.schedule_append(
                 epoch, DataBatch((FeatureLevelRecord(name=name, feature_level=1), 0) for name in names)
             )
-        except NotLeader:
+        except NotLeaderError:
             return
         self.machine.uncertain = list(names)
         await until(lambda: self.is_dead or (self.driver.high_watermark or 0) > offset)
@@ -112,7 +112,7 @@ class Process:
 
     def die(self) -> None:
         """Stop all tasks where they are, without a goodbye."""
-        for feed in self.driver._feeds.values():
+        for feed in self.driver._listener_contexts.values():
             if feed.task is not None:
                 feed.task.cancel()
         self.driver._syncer.stop()

@@ -16,7 +16,7 @@ from protocol.messages.vote import VoteRequest, VoteResponse
 from protocol.metadata.log import NoOpRecord
 from protocol.records.control import ControlRecordType
 from raft import rpc
-from raft.connections import BACKOFF_MAX_MS, Connections
+from raft.connections import BACKOFF_MAX_MS, RequestManager
 from raft.events import SendRequest, TimePassed
 from raft.leader import Leader
 from raft.records import ControlRecord, control_batch, data_batch
@@ -77,7 +77,7 @@ def test_no_refusal_is_answered_by_asking_at_once(error: ErrorCode) -> None:
 
 
 def test_whoever_refuses_is_left_alone_for_longer_each_time_until_it_answers() -> None:
-    connections, node = Connections([], 20, 2000, SeededRandom()), Node(2, "node2", 9002)
+    connections, node = RequestManager([], 20, 2000, SeededRandom()), Node(2, "node2", 9002)
 
     def wait_ms(*, is_refused: bool) -> float:
         correlation_id = connections.on_sent(node, 0)

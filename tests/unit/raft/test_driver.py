@@ -24,11 +24,11 @@ from protocol.records.batch import iter_batches
 from protocol.records.control import ControlRecordType
 from protocol.schema import Message
 from raft import rpc
-from raft.driver import NotLeader, RaftDriver
+from raft.driver import NotLeaderError, RaftDriver
 from raft.events import QuorumConfig
 from raft.listeners import CommittedBatch
-from raft.log import NoRoom
-from raft.records import BatchTooLarge, DataBatch
+from raft.log import NoSpaceError
+from raft.records import BatchTooLargeError, DataBatch
 from raft.snapshots import LoadedSnapshot
 from raft.voters import ReplicaKey
 from tests.support.raft_memory import Disk, MemoryLog, MemoryQuorumState
@@ -224,16 +224,16 @@ async def test_appends_share_syncs() -> None:
 
 async def test_append_is_refused_outside_the_epoch() -> None:
     async with running() as node:
-        with pytest.raises(NotLeader):
+        with pytest.raises(NotLeaderError):
             node.driver.schedule_append(0, DataBatch([feature("a")]))
-    with pytest.raises(NotLeader):
+    with pytest.raises(NotLeaderError):
         node.driver.schedule_append(1, DataBatch([feature("a")]))
 
 
 async def test_append_over_the_limit_leaves_nothing_behind() -> None:
     async with running() as node:
         end = node.driver.log_end_offset
-        with pytest.raises(BatchTooLarge):
+        with pytest.raises(BatchTooLargeError):
             DataBatch([feature("x" * 30_000)] * 300)
         assert node.driver.log_end_offset == end
         assert node.driver.schedule_append(1, DataBatch([feature("y")])) == end
@@ -363,7 +363,7 @@ async def test_failed_sync_is_fatal_and_never_tried_again(monkeypatch: pytest.Mo
         await until(lambda: bool(node.faults))
         assert isinstance(node.faults[0], OSError)
         assert node.driver.high_watermark == before
-        with pytest.raises(NotLeader):
+        with pytest.raises(NotLeaderError):
             node.driver.schedule_append(1, DataBatch([feature("b")]))
         with pytest.raises(ApiError):
             await node.driver.handle_request(55, 2, describe_request())
@@ -380,7 +380,7 @@ async def test_a_full_disk_puts_appends_off_and_keeps_their_order(monkeypatch: p
         def no_room(batches: Any, epoch: int) -> None:
             nonlocal attempts
             attempts += 1
-            raise NoRoom("no space left on device")
+            raise NoSpaceError("no space left on device")
 
         monkeypatch.setattr(node.log, "append_as_leader", no_room)
         offsets = [node.driver.schedule_append(1, DataBatch([feature(name)])) for name in ("a", "b")]
@@ -499,7 +499,7 @@ async def test_vote_for_another_makes_it_lose_leadership() -> None:
         response = await node.driver.handle_request(52, 2, request)
         assert isinstance(response, VoteResponse)
         assert response.topics[0].partitions[0].vote_granted
-        with pytest.raises(NotLeader):
+        with pytest.raises(NotLeaderError):
             node.driver.schedule_append(1, DataBatch([feature("late")]))
         assert b'"leaderEpoch":9,"votedId":2' in (node.disk.quorum_state or b"")
         await until(lambda: (None, 9) in listener.told)

@@ -146,6 +146,6 @@ def test_caught_up_is_remembered_from_the_fetch_before() -> None:
 def test_who_is_reminded_and_who_succeeds() -> None:
     it = leader()
     it.on_fetch(key(3), 17, 20, at(500))
-    assert it.voters_to_remind(at(600)) == [key(2)]
-    assert it.voters_to_remind(at(1500)) == [key(2), key(3)]
+    assert it.voters_needing_begin_epoch(at(600)) == [key(2)]
+    assert it.voters_needing_begin_epoch(at(1500)) == [key(2), key(3)]
     assert it.successors() == [key(3), key(2)]

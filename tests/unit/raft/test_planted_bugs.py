@@ -13,7 +13,7 @@ import pytest
 from protocol.ids import OffsetAndEpoch
 from raft import elections, membership, replication
 from raft.candidate import EpochElection
-from raft.events import BatchAppended, QuorumFault
+from raft.events import BatchAppended, QuorumInvariantError
 from raft.leader import Leader
 from raft.log import LogOutline, Validation, ValidationKind
 from raft.quorum import Quorum
@@ -131,7 +131,7 @@ def test_planted_bug_is_found(plant: Patch, monkeypatch: pytest.MonkeyPatch) -> 
     for seed in range(SEEDS):
         try:
             survive_faults(1 + 2 * (seed % 3), "static" if seed % 2 else "dynamic", seed)
-        except (AssertionError, QuorumFault):
+        except (AssertionError, QuorumInvariantError):
             return
     pytest.fail(f"not found in {SEEDS} seeds")
 
@@ -141,6 +141,6 @@ def test_hasty_change_of_voters_is_found(monkeypatch: pytest.MonkeyPatch) -> Non
     for seed in range(15, SEEDS):
         try:
             survive_changes_of_voters(seed)
-        except (AssertionError, QuorumFault):
+        except (AssertionError, QuorumInvariantError):
             return
     pytest.fail(f"not found in {SEEDS} seeds")

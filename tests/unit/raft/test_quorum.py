@@ -37,16 +37,16 @@ from raft.events import (
     BeginSnapshot,
     ChangeLeader,
     CompleteShutdown,
+    DuplicateNodeIdError,
     Effect,
     Event,
     InstallSnapshot,
     KRaftVersionRequested,
     LogSynced,
-    NodeIdTaken,
     Now,
     PersistElection,
     QuorumConfig,
-    QuorumFault,
+    QuorumInvariantError,
     RequestArrived,
     ResignRequested,
     ResponseArrived,
@@ -64,7 +64,7 @@ from raft.events import (
 from raft.follower import Follower, Unattached
 from raft.leader import Leader, Resigned
 from raft.log import EpochStart, LogOutline
-from raft.quorum import EARLY_TRIES_MAX, TRANSITIONS, TURNS, Quorum
+from raft.quorum import EARLY_ELECTION_SLOTS, EARLY_TRIES_MAX, TRANSITIONS, Quorum
 from raft.quorum_state import ElectionState
 from raft.records import control_batch, data_batch, voters_record
 from raft.voters import BOOTSTRAP_OFFSET, Address, Endpoints, Membership, Node, ReplicaKey, VoterNode, VoterSet
@@ -331,7 +331,7 @@ def test_a_node_whose_id_is_taken_ends_once_the_leader_itself_says_so(caplog: py
     assert machine.state.epoch == 0, "nor has it voted in that epoch"
     [(_, request)] = machine.sent(FetchRequest)
     assert request.topics[0].partitions[0].current_leader_epoch == 5, "by which the leader shows itself"
-    with pytest.raises(NodeIdTaken, match=r"node\.id=1 is taken: the controller at node2:9002"):
+    with pytest.raises(DuplicateNodeIdError, match=r"node\.id=1 is taken: the controller at node2:9002"):
         machine.answer(FetchRequest, fetch_answer(1, 5, error=ErrorCode.UNKNOWN_SERVER_ERROR))
 
 
@@ -878,7 +878,7 @@ def test_committed_records_are_never_cut() -> None:
     machine.sync()
     response = fetch_answer(2, 5)
     response.responses[0].partitions[0].diverging_epoch = FetchResponse.EpochEndOffset(epoch=5, end_offset=1)
-    with pytest.raises(QuorumFault):
+    with pytest.raises(QuorumInvariantError):
         machine.answer(FetchRequest, response)
 
 
@@ -941,8 +941,8 @@ def test_those_who_outlive_their_leader_take_turns(own_id: int, leader_id: int, 
     machine.quorum.config = msgspec.structs.replace(machine.quorum.config, node_id=own_id)
     timeout_ms = machine.quorum.config.election_timeout_ms
     waits_ms = [machine.quorum.early_election_at_ms(leader_id) - machine.ms for _ in range(100)]
-    assert min(waits_ms) >= turn * timeout_ms / TURNS
-    assert max(waits_ms) < (turn + 0.5) * timeout_ms / TURNS
+    assert min(waits_ms) >= turn * timeout_ms / EARLY_ELECTION_SLOTS
+    assert max(waits_ms) < (turn + 0.5) * timeout_ms / EARLY_ELECTION_SLOTS
 
 
 def test_an_epoch_that_leaves_no_room_for_elections_is_refused() -> None:
@@ -958,7 +958,7 @@ def test_follower_that_alone_is_refused_waits_after_a_few_tries() -> None:
     """A firewall may do this. The others still hear from the leader, and deny the pre-vote."""
     machine = following(leader_id=2, epoch=5)
     for _ in range(EARLY_TRIES_MAX):
-        assert machine.quorum.may_stand_early()
+        assert machine.quorum.may_start_early_election()
     machine.state.fetch_at_ms = machine.ms + 2000
     refused(machine, FetchRequest)
     assert machine.state.fetch_at_ms == machine.ms + 2000

@@ -13,7 +13,7 @@ from protocol.records.control import ControlRecordType
 from protocol.schema import Message
 from raft.leader import Leader, initial_progress
 from raft.records import (
-    BatchTooLarge,
+    BatchTooLargeError,
     control_batch,
     control_records,
     data_batch,
@@ -104,7 +104,7 @@ def test_data_batch_reads_back() -> None:
 
 
 def test_data_batch_has_a_limit() -> None:
-    with pytest.raises(BatchTooLarge):
+    with pytest.raises(BatchTooLargeError):
         data_batch([feature(1)] * 100, 0, 1, 0, max_size_bytes=500)
 
 

@@ -17,7 +17,7 @@ from broker.network.peer import PRODUCE, VOTE, Peer, PeerSettings
 from broker.network.reachability import Reachability, cause_of
 from broker.network.sockets import bind
 from protocol.messages.heartbeat import HeartbeatRequest
-from raft.troubles import Troubles
+from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 from tests.support.controller import broker_record, image_of
 from tests.unit.broker.network.test_peer import Server
@@ -30,10 +30,10 @@ Behaviour = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 class Bench:
     def __init__(self, image: MetadataImage | None = None) -> None:
         self.now_s = 0.0
-        self.troubles = Troubles(logging.getLogger("test"), lambda: self.now_s)
+        self.peer_errors = PeerErrorLog(logging.getLogger("test"), lambda: self.now_s)
         voter = VoterNode(ReplicaKey(3), Endpoints({"CONTROLLER": Address("c3", 9093)}))
         self.reachability = Reachability(
-            self.troubles,
+            self.peer_errors,
             lambda: VoterSet([voter]),
             lambda: image or image_of(broker_record(7)),
             [Address("boot", 9093)],
@@ -48,7 +48,7 @@ class Bench:
                 await peer.send(HeartbeatRequest())
         finally:
             peer.close()
-        [sentence] = self.troubles.present()
+        [sentence] = self.peer_errors.active_errors()
         start, found, cause = sentence.partition(" cannot be reached: ")
         assert found and start == f"127.0.0.1:{port}"
         return cause

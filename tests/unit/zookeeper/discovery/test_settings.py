@@ -6,8 +6,8 @@ import pytest
 
 from client.addresses import Address
 from config.definition import ConfigError
-from config.gateway import offers
-from config.properties import Loaded, UsesZooKeeper, load_node_config
+from config.gateway import service_bindings
+from config.properties import LoadedConfig, UsesZooKeeperError, load_node_config
 from zookeeper.discovery.keeper import advice
 from zookeeper.discovery.roster import Roster
 from zookeeper.discovery.settings import OldSettings, Place, access_of
@@ -26,13 +26,13 @@ SASL = {
 }
 
 
-def old(**environ: str) -> UsesZooKeeper:
-    with pytest.raises(UsesZooKeeper) as caught:
+def old(**environ: str) -> UsesZooKeeperError:
+    with pytest.raises(UsesZooKeeperError) as caught:
         load_node_config(None, {"KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181", **environ})
     return caught.value
 
 
-def loaded(place: Place = PLACE, /, **environ: str) -> Loaded:
+def loaded(place: Place = PLACE, /, **environ: str) -> LoadedConfig:
     settings = old(**environ)
     return settings.load(OldSettings(settings.given).completed(place))
 
@@ -63,7 +63,7 @@ def test_listeners(environ: dict[str, str], listeners: str, advertised: str) -> 
     assert " ".join(map(str, config.advertised_listeners)) == advertised
     assert [each.address for each in config.advertised_controller_listeners] == ["10.0.0.2:14092"]
     assert (config.node_id, warnings) == (7, [])
-    assert not list(offers(loaded(PLACE._replace(others=()), **environ).config))
+    assert not list(service_bindings(loaded(PLACE._replace(others=()), **environ).config))
 
 
 @pytest.mark.parametrize(

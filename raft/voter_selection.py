@@ -11,28 +11,28 @@ from typing import Final, NamedTuple
 
 from raft.voters import ReplicaKey
 
-SEATS: Final = 3
-AWAY_MS: Final = 60_000
+TARGET_VOTERS: Final = 3
+REPLACE_AFTER_MS: Final = 60_000
 """A voter that is silent for so long gives its seat to an observer."""
-HEARD_MS: Final = 2_000
+SILENT_AFTER_MS: Final = 2_000
 
 
-class Change(NamedTuple):
+class VoterChange(NamedTuple):
     key: ReplicaKey
     is_added: bool
 
 
-def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> Change | None:
+def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> VoterChange | None:
     """`voters` has the silence of each voter in milliseconds. `ready` are the observers that could vote from now on."""
     ids = {key.id for key in voters}
-    silent = sorted(key for key, silence_ms in voters.items() if silence_ms > HEARD_MS)
-    if len(voters) < SEATS:
+    silent = sorted(key for key, silence_ms in voters.items() if silence_ms > SILENT_AFTER_MS)
+    if len(voters) < TARGET_VOTERS:
         others = sorted(key for key in ready if key.id not in ids)
         # Two voters are worse than one, because either can stop the quorum.
-        is_enough = len(voters) + len(others) >= SEATS
-        return Change(others[0], is_added=True) if is_enough and not silent else None
+        is_enough = len(voters) + len(others) >= TARGET_VOTERS
+        return VoterChange(others[0], is_added=True) if is_enough and not silent else None
     if len(silent) != 1:
         return None
     has_new_disk = any(key.id == silent[0].id for key in ready)
-    has_successor = voters[silent[0]] > AWAY_MS and any(key.id not in ids for key in ready)
-    return Change(silent[0], is_added=False) if has_new_disk or has_successor else None
+    has_successor = voters[silent[0]] > REPLACE_AFTER_MS and any(key.id not in ids for key in ready)
+    return VoterChange(silent[0], is_added=False) if has_new_disk or has_successor else None

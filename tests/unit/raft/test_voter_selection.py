@@ -7,12 +7,12 @@ import pytest
 from raft.addresses import AddressBook
 from raft.events import BootstrapServersChanged, SendRequest, VotersLost
 from raft.membership import EPOCH_LEAP
-from raft.seats import AWAY_MS, HEARD_MS, Change, next_change
+from raft.voter_selection import REPLACE_AFTER_MS, SILENT_AFTER_MS, VoterChange, next_change
 from raft.voters import Address, Node, ReplicaKey
 from tests.support.raft_simulation import Simulation, key
 from tests.unit.raft.test_quorum import Machine
 
-SILENT, AWAY = HEARD_MS + 1, AWAY_MS + 1
+SILENT, AWAY = SILENT_AFTER_MS + 1, REPLACE_AFTER_MS + 1
 
 
 @pytest.mark.parametrize(
@@ -20,20 +20,20 @@ SILENT, AWAY = HEARD_MS + 1, AWAY_MS + 1
     [
         ([0], [], None),
         ([0], [key(2)], None),
-        ([0], [key(3), key(2)], Change(key(2), is_added=True)),
-        ([0, 0], [key(3)], Change(key(3), is_added=True)),
+        ([0], [key(3), key(2)], VoterChange(key(2), is_added=True)),
+        ([0, 0], [key(3)], VoterChange(key(3), is_added=True)),
         ([0, SILENT], [key(3)], None),
         ([0, 0], [key(2, 1)], None),
         ([0, 0, 0], [key(4)], None),
         ([0, 0, 0], [key(3, 1)], None),
         ([0, 0, SILENT], [key(4)], None),
-        ([0, 0, SILENT], [key(3, 1)], Change(key(3), is_added=False)),
+        ([0, 0, SILENT], [key(3, 1)], VoterChange(key(3), is_added=False)),
         ([0, 0, AWAY], [], None),
-        ([0, 0, AWAY], [key(4)], Change(key(3), is_added=False)),
+        ([0, 0, AWAY], [key(4)], VoterChange(key(3), is_added=False)),
         ([0, SILENT, AWAY], [key(4), key(3, 1)], None),
     ],
 )
-def test_the_next_change(silences: list[float], ready: list[ReplicaKey], expected: Change | None) -> None:
+def test_the_next_change(silences: list[float], ready: list[ReplicaKey], expected: VoterChange | None) -> None:
     assert next_change({key(number): each for number, each in enumerate(silences, 1)}, ready) == expected
 
 

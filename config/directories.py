@@ -30,15 +30,15 @@ def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str,
         return written, []  # Whoever reads the value tells what is wrong with it.
     if len(folders) != len(by_kafka):
         return written, []
-    news: list[str] = []
+    notices: list[str] = []
     for number, (ours, theirs) in enumerate(zip(folders, by_kafka, strict=True)):
         if ours != theirs:
             is_theirs = _content(theirs) > _content(ours)
             folders[number] = theirs if is_theirs else ours
-            news.append(_describe(ours, theirs, is_theirs=is_theirs))
+            notices.append(_describe(ours, theirs, is_theirs=is_theirs))
         if is_quoted(folders[number]) and not os.path.exists(folders[number]):
             raise ConfigError(f"{key} = {written}: the quotes would be part of the folder's name; leave them out")
-    return ",".join(folders) if news else written, news
+    return ",".join(folders) if notices else written, notices
 
 
 def is_quoted(text: str) -> bool:
@@ -46,7 +46,7 @@ def is_quoted(text: str) -> bool:
     return len(text) > 1 and text[-1] in _QUOTES.get(text[0], "")
 
 
-def escaped(text: str) -> str:
+def escape_path(text: str) -> str:
     """Returns a text as it can stand in a properties file, so that everyone reads it alike."""
     units = text.encode("utf-16-be", "surrogatepass")
     codes = (units[at] << 8 | units[at + 1] for at in range(0, len(units), 2))
@@ -76,5 +76,5 @@ def _describe(written: str, by_kafka: str, *, is_theirs: bool) -> str:
     return (
         f"{used} is used, and not {other}{', which holds data of a node, too' if has_data else ''}: Apache Kafka reads "
         f"the file as ISO-8859-1, and takes {written} for {by_kafka}; to have everyone read the same, write "
-        f"{escaped(used)}"
+        f"{escape_path(used)}"
     )

@@ -9,7 +9,7 @@ from config.definition import Effect
 from config.keys import BROKER_KEYS
 from config.properties import load_node_config
 from config.property_text import parse_properties
-from config.written import as_properties, settings_to_write
+from config.property_writer import as_properties, settings_to_write
 
 
 @given(st.dictionaries(st.text(min_size=1), st.text()))

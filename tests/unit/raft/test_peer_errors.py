@@ -6,21 +6,21 @@ import logging
 
 import pytest
 
-from raft.troubles import FORGOTTEN_AFTER_S, TOLD_AFTER_S, TROUBLES_MAX, Troubles
+from raft.peer_errors import ERRORS_MAX, EXPIRE_AFTER_S, LOG_AFTER_S, PeerErrorLog
 
 
 class Bench:
     def __init__(self, caplog: pytest.LogCaptureFixture) -> None:
         caplog.set_level(logging.INFO)
         self.now_s = 1000.0
-        self.troubles = Troubles(logging.getLogger("raft"), lambda: self.now_s)
+        self.peer_errors = PeerErrorLog(logging.getLogger("raft"), lambda: self.now_s)
         self._caplog = caplog
 
     def lasts(self, seconds: int, cause: str = "hangs", detail: str = "") -> list[str]:
         """Report a trouble ten times a second, and return what is logged."""
         self._caplog.clear()
         for _ in range(seconds * 10):
-            self.troubles.report("key", "node 2", cause, detail=detail)
+            self.peer_errors.report("key", "node 2", cause, detail=detail)
             self.now_s += 0.1
         return list(self._caplog.messages)
 
@@ -31,8 +31,8 @@ def bench(caplog: pytest.LogCaptureFixture) -> Bench:
 
 
 def test_what_passes_soon_is_not_told(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
-    assert bench.lasts(int(TOLD_AFTER_S) - 1) == []
-    bench.troubles.over("key", "is back")
+    assert bench.lasts(int(LOG_AFTER_S) - 1) == []
+    bench.peer_errors.resolve("key", "is back")
     assert caplog.messages == []
 
 
@@ -40,8 +40,8 @@ def test_what_lasts_is_told_once_a_minute_and_when_it_is_over(bench: Bench, capl
     told = bench.lasts(125, detail=": wake it")
     assert told == ["node 2 hangs (for 10 s now): wake it", "node 2 hangs (for 70 s now): wake it"]
     caplog.clear()
-    bench.troubles.over("key", "is back")
-    bench.troubles.over("key", "is back")
+    bench.peer_errors.resolve("key", "is back")
+    bench.peer_errors.resolve("key", "is back")
     assert caplog.messages == ["node 2 is back, after 125 s"]
 
 
@@ -53,13 +53,13 @@ def test_another_cause_is_told_at_once_and_still_counts_from_the_beginning(bench
 
 def test_what_nobody_meets_any_more_is_forgotten(bench: Bench) -> None:
     bench.lasts(20)
-    assert bench.troubles.present() == ["node 2 hangs (for 20 s now)"]
-    bench.now_s += FORGOTTEN_AFTER_S + 1
-    assert bench.troubles.present() == []
+    assert bench.peer_errors.active_errors() == ["node 2 hangs (for 20 s now)"]
+    bench.now_s += EXPIRE_AFTER_S + 1
+    assert bench.peer_errors.active_errors() == []
     assert bench.lasts(5) == [], "it begins anew"
 
 
 def test_others_cannot_fill_the_memory(bench: Bench) -> None:
-    for number in range(2 * TROUBLES_MAX):
-        bench.troubles.report(number, str(number), "hangs")
-    assert len(bench.troubles.present()) == TROUBLES_MAX
+    for number in range(2 * ERRORS_MAX):
+        bench.peer_errors.report(number, str(number), "hangs")
+    assert len(bench.peer_errors.active_errors()) == ERRORS_MAX

@@ -8,13 +8,13 @@ import pytest
 
 from config.definition import ConfigError
 from config.node_config import NodeConfig
-from config.properties import Loaded, load_node_config
+from config.properties import LoadedConfig, load_node_config
 from tests.unit.config.files import COMBINED
 
 WRITTEN, BY_KAFKA = "Málaga", "MÃ¡laga"
 
 
-def load(directory: Path, *lines: str) -> Loaded:
+def load(directory: Path, *lines: str) -> LoadedConfig:
     file = directory / "server.properties"
     file.write_text(COMBINED + "\n".join(lines), encoding="utf-8")
     return load_node_config(file)
