@@ -12,7 +12,7 @@ PACKAGES := admin barnabas broker client commands config fsck gateway protocol r
 
 .PHONY: help setup run cluster check format test long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: bench-groups directories zookeeper discovery pythons fuzz
+.PHONY: bench-groups churn directories zookeeper discovery pythons fuzz
 
 help:
 	@echo "make run          a node on 127.0.0.1:9092, data in ./data; installs into .venv what that needs, and no more"
@@ -39,6 +39,7 @@ help:
 	@echo "make bench        side by side with Apache Kafka; writes bench/RESULTS.md (needs Java and Maven; 80 minutes)."
 	@echo "                  BENCH='--rows lz4' for some rows, BENCH=--resume to go on with a run that was broken off"
 	@echo "make bench-groups 1,000 members of a consumer group, beside Apache Kafka (needs Java and Maven; 8 minutes)"
+	@echo "make churn        an hour of clients, groups and topics that come and go; fails if the node leaks memory or files"
 	@echo "make stalls       how long clients stand still when nodes die, hang or are cut off, beside Apache Kafka; writes"
 	@echo "                  bench/STALLS.md (needs Java, Maven and root; 40 minutes). STALLS='--rows kill' for some rows,"
 	@echo "                  STALLS='--resume --minutes 5' to gather them part by part"
@@ -151,6 +152,9 @@ kafka-tests: setup
 
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)
+
+churn: setup
+	$(BIN)/python -m bench.churn $(CHURN)
 
 bench-groups: setup
 	$(BIN)/python -m bench.groups

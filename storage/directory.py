@@ -49,10 +49,11 @@ from storage.directory_names import (
 from storage.failures import CorruptLogError, TransientStorageError, explain, storage_error
 from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
-from storage.log import Log
+from storage.log import Deletion, Log
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
+from storage.segment import revoke_files
 
 __all__ = [
     "CheckpointJob",
@@ -97,7 +98,8 @@ class LogDirectories:
         """Whether logs that are set aside get names that releases before 3.7 let be."""
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """Partitions whose log was refused. Their directories are fine."""
-        self._to_remove: list[tuple[str, int]] = []
+        self._to_remove: list[Deletion] = []
+        """The directories of deleted logs."""
 
     # directories
 
@@ -263,7 +265,7 @@ class LogDirectories:
             elif name.topic_partition.topic == METADATA_TOPIC_NAME:
                 continue
             elif name.kind is DirectoryKind.DELETE:
-                self._to_remove.append((path, now_ms))
+                self._to_remove.append(Deletion([path], now_ms, []))
             elif name.kind is DirectoryKind.STRAY:
                 self.stray_directories.append(path)
             else:
@@ -447,14 +449,14 @@ class LogDirectories:
         name = marked_name(topic_partition, kind, self._new_uuid(), are_strays_logs=self.are_strays_logs)
         path = directory.file(name)
         delay_ms = log.config.file_delete_delay_ms
-        log.close_files()
+        open_files = log.close_files()
         self._rename(log, log.directory, path)
         log.moved_to(path)
         directory.logs_count -= 1
         if kind is DirectoryKind.STRAY:
             self.stray_directories.append(path)
         else:
-            self._to_remove.append((path, now_ms + delay_ms))
+            self._to_remove.append(Deletion([path], now_ms + delay_ms, open_files))
         directory.log_is_gone(topic_partition)
         return directory
 
@@ -491,10 +493,11 @@ class LogDirectories:
         self.logs[topic_partition] = future
         changed = {self.of(future): None}
         if current is not None:
-            current.close_files()
+            open_files = current.close_files()
             self.of(current).logs_count -= 1
             self.of(current).log_is_gone(topic_partition)
-            self._to_remove.append((current.directory, now_ms + current.config.file_delete_delay_ms))
+            due_ms = now_ms + current.config.file_delete_delay_ms
+            self._to_remove.append(Deletion([current.directory], due_ms, open_files))
             changed[self.of(current)] = None
         self.note(future)
         return [self._checkpoint(directory) for directory in changed]
@@ -514,10 +517,11 @@ class LogDirectories:
     def take_deletions(self, now_ms: int) -> Generator[None, None, list[Callable[[], None]]]:
         """Find out what has to be removed by now, and yield wherever that may be interrupted. Returns removals of files
         and directories. Each is to be called on an executor."""
-        due = [path for path, due_ms in self._to_remove if due_ms <= now_ms]
-        self._to_remove = [(path, due_ms) for path, due_ms in self._to_remove if due_ms > now_ms]
+        due = [each for each in self._to_remove if each.due_ms <= now_ms]
+        self._to_remove = [each for each in self._to_remove if each.due_ms > now_ms]
+        revoke_files(file for each in due for file in each.open_files)
         yield
-        jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for path in due]
+        jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for each in due for path in each.paths]
         for log in list(self.logs.values()):  # A future log belongs to whoever copies it.
             if log.next_deletion_ms is not None and (paths := log.take_deletions(now_ms)):
                 jobs.append(FilesRemoval(self._files, log.log_dir, paths))

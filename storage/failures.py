@@ -27,6 +27,13 @@ class DiskFullError(TransientStorageError):
     """The disk is full, or a quota is reached."""
 
 
+class RevokedFileError(FileNotFoundError):
+    """A reader still uses the file of a deleted segment, and `file.delete.delay.ms` has passed."""
+
+    def __init__(self, path: str) -> None:
+        super().__init__(errno.ENOENT, "the segment has been deleted", path)
+
+
 class CorruptLogError(StorageError):
     """One log cannot be opened without losing what was synced. The other logs of its directory are not affected."""
 
@@ -63,6 +70,6 @@ def storage_error(directory: str, error: OSError, doing: str) -> StorageError:
     message = f"{doing}: {explain(error, directory)}"
     if error.errno in DISK_FULL:
         return DiskFullError(directory, message)
-    if error.errno in SHORTAGE:
+    if error.errno in SHORTAGE or isinstance(error, RevokedFileError):
         return TransientStorageError(directory, message)
     return StorageError(directory, message)

@@ -14,6 +14,7 @@ in the place of what comes next.
 from __future__ import annotations
 
 import threading
+import weakref
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
@@ -142,7 +143,7 @@ class UnsyncedChanges:
         self._open_segments = open_segments
         self._leader_epochs = leader_epochs
         self._snapshots = snapshots
-        self._active_at_open = active
+        self._active_at_open = weakref.ref(active)
         self._job: FlushJob | None = None
 
     @property
@@ -195,9 +196,11 @@ class UnsyncedChanges:
         return min((job.offset, *(each.base_offset for each in awaiting.intersection(segments))))
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Keep the job under way from writing the indexes of these segments."""
+        """Forget these deleted segments, and keep the job under way from writing their indexes."""
+        deleted = set(segments)
+        self.rolled_segments = [each for each in self.rolled_segments if each not in deleted]
         if self._job is not None:
-            self._job.leave_out(segments)
+            self._job.leave_out(deleted)
 
     def discard_flush(self) -> None:
         """Forget the job under way, because the log is about to lose some of what the job syncs. The next flush writes
@@ -225,7 +228,7 @@ class UnsyncedChanges:
         if not self._is_topic_id_synced:
             self._files.sync_file(topic_id_path(directory))
             self._is_topic_id_synced = True
-        if has_new_file or self.names_removed or (self.names_changed and active is not self._active_at_open):
+        if has_new_file or self.names_removed or (self.names_changed and active is not self._active_at_open()):
             self._files.sync_dir(directory)
             self.names_changed = self.names_removed = False
         if self._leader_epochs.dirty:

@@ -72,6 +72,7 @@ class SegmentReplacement:
             raise storage_error(log.log_dir, e, f"replacing segments of {log.topic_partition}") from e
         if wait is None:
             log.replacement = None
+            self._wait = _nothing  # A bound method would keep this object, and its segment, in a reference cycle.
         else:
             self._wait = wait
         return wait

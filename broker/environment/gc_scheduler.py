@@ -4,7 +4,7 @@ Python's collector looks from time to time at everything that has become old, at
 loop up for 180 ms. So each time when it has looked at what is new, what that has left is looked at once more here, in a
 turn of its own, and what there is much of is left alone from then on. Most of it goes by itself when nobody refers to
 it any more. What refers to itself in a circle would stay, so there is a look at everything once more memory is in use
-than that can explain: when it has doubled, or, once a day, grown by a tenth.
+than that can explain: when it has doubled, or, at most every ten minutes, grown by 2%.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ partitions, and requests leave next to no garbage."""
 NEVER: Final = 2**30
 OLD: Final = 2_000
 """How many old objects are looked at again. That takes a millisecond or two."""
-FULL_LOOK_S: Final = 24 * 3600.0
+FULL_LOOK_S: Final = 600.0
 MANY: Final = 10_000
 """More new objects are left alone at once. To look at them takes too long, and most belong to an answer under way."""
-MUCH: Final = 300_000
-"""So many more blocks of memory are worth the look of the day. Blocks have up to 512 bytes, and most fewer than 100."""
+MUCH: Final = 5_000
+"""So many more blocks of memory are worth a periodic collection. Most blocks have fewer than 100 bytes."""
 TOO_MUCH: Final = 3_000_000
 """So many more are worth a look at any time."""
 
@@ -42,7 +42,7 @@ class GcScheduler:
     def start(self) -> None:
         gc.set_threshold(NEW, NEVER, NEVER)
         gc.callbacks.append(self._on_collection)
-        self._loop.call_later(FULL_LOOK_S, self._look_daily)
+        self._loop.call_later(FULL_LOOK_S, self._look_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
         """Is called in the middle of anything, and on any thread."""
@@ -58,9 +58,9 @@ class GcScheduler:
             gc.freeze()
             self._look_at_all_above(max(TOO_MUCH, self._known))
 
-    def _look_daily(self) -> None:
-        self._look_at_all_above(max(MUCH, self._known // 10))
-        self._loop.call_later(FULL_LOOK_S, self._look_daily)
+    def _look_periodically(self) -> None:
+        self._look_at_all_above(max(MUCH, self._known // 50))
+        self._loop.call_later(FULL_LOOK_S, self._look_periodically)
 
     def _look_at_all_above(self, growth: int) -> None:
         if blocks_in_use() > self._known + growth:

@@ -25,8 +25,9 @@ class LocalCompactor:
         self._clock = environment.clock
         self._lane = environment.executor.lane("compaction")
         self._steps: Generator[Report | None, None, None] | None = None
-        self._throttle = Throttle(math.inf, self._clock.monotonic, self._sleep)
-        self._nap_s = 0.0
+        self._pauses_s: list[float] = []
+        """The throttle's pauses. The pass takes them after its step, so that no thread sleeps."""
+        self._throttle = Throttle(math.inf, self._clock.monotonic, self._pauses_s.append)
 
     @property
     def is_gone(self) -> bool:
@@ -40,10 +41,6 @@ class LocalCompactor:
         remove_cleaned(self._files, job.directory)
         yield from compact(self._files, job, self._throttle)
 
-    def _sleep(self, seconds: float) -> None:
-        """Has the pass rest after this step, so that no thread does."""
-        self._nap_s += seconds
-
     async def report(self) -> Report:
         assert self._steps is not None
         while True:
@@ -53,8 +50,9 @@ class LocalCompactor:
                 raise CompactionError(str(error)) from error
             if found is not None:
                 return found
-            nap_s, self._nap_s = self._nap_s, 0.0
-            await asyncio.sleep(nap_s)
+            pause_s = sum(self._pauses_s)
+            self._pauses_s.clear()
+            await asyncio.sleep(pause_s)
 
     def limit(self, bytes_per_second: float) -> None:
         self._throttle.bytes_per_second = bytes_per_second

@@ -3,6 +3,7 @@ internal topic, and in the order of an answer."""
 
 from __future__ import annotations
 
+from operator import mul
 from typing import Final
 
 GROUP_METADATA_TOPIC: Final = "__consumer_offsets"
@@ -10,15 +11,16 @@ TRANSACTION_STATE_TOPIC: Final = "__transaction_state"
 SHARE_STATE_TOPIC: Final = "__share_group_state"
 
 _INT32_MIN: Final = -(2**31)
+_POWERS_OF_31: Final = tuple(pow(31, exponent, 2**32) for exponent in range(320))
 _FIBONACCI: Final = 0x9E3779B97F4A7C15
 
 
 def java_string_hash(text: str) -> int:
     """Returns String.hashCode, a signed 32-bit number that is made of UTF-16 code units."""
     value = 0
-    if text.isascii():
-        for unit in text.encode():
-            value = (31 * value + unit) & 0xFFFFFFFF
+    if text.isascii() and len(text) <= len(_POWERS_OF_31):
+        # The fast path. Every acknowledgement of a share group needs a hash.
+        value = sum(map(mul, text.encode()[::-1], _POWERS_OF_31)) & 0xFFFFFFFF
     else:
         data = text.encode("utf-16-be", "surrogatepass")
         for position in range(0, len(data), 2):

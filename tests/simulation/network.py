@@ -261,7 +261,12 @@ class End(asyncio.Transport):
     def _close(self, error: Exception | None) -> None:
         self.is_closed = True
         if self.protocol is not None:
-            self._network.loop.call_soon(self.protocol.connection_lost, error, context=self.context)
+            self._network.loop.call_soon(self._lose_connection, error, context=self.context)
+
+    def _lose_connection(self, error: Exception | None) -> None:
+        """Drops the reference to the protocol, as real transports do."""
+        protocol, self.protocol = self.protocol, None
+        protocol.connection_lost(error)
 
     def vanish(self, *, tells: bool) -> None:
         """The process is gone."""
@@ -320,7 +325,8 @@ class End(asyncio.Transport):
             self._queued_bytes -= len(item)
         if self._is_paused and self._queued_bytes <= self._high // 4 and not self.is_closed and not self.life.is_dead:
             self._is_paused = False
-            self._network.loop.call_soon(self.protocol.resume_writing, context=self.context)
+            if self.protocol is not None:
+                self._network.loop.call_soon(self.protocol.resume_writing, context=self.context)
 
     def arrived(self, item: bytes | str) -> None:
         """At this side, within its context."""

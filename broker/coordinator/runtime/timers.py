@@ -46,6 +46,7 @@ class LoopAlarms:
         return alarm
 
     def _ring(self, alarm: _LoopAlarm) -> None:
+        alarm.timer = None  # The handle refers to the alarm.
         self._ringing.append(alarm)
         if not self._is_waiting:
             if is_slice_used_up(self._clock):
@@ -84,6 +85,7 @@ class _LoopAlarm:
         self.is_cancelled = True
         if self.timer is not None:
             self.timer.cancel()
+            self.timer = None
 
 
 class _Entry:
@@ -134,6 +136,7 @@ class KeyedTimers:
         entry = self._entries.pop(key, None)
         if entry is not None and entry.alarm is not None:
             entry.alarm.cancel()
+            entry.alarm = None  # Its callback refers to the entry.
 
     def close(self) -> None:
         """Cancels all timers. Those that are scheduled after this never run."""

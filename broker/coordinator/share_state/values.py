@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from protocol.coordinator.partitioning import partition_for
@@ -35,9 +34,8 @@ class SharePartitionKey(NamedTuple):
         return cls(group_id, uuid_from_string(topic_id), int(partition))
 
 
-@lru_cache(maxsize=16_384)
 def state_partition_for(key: SharePartitionKey, partitions: int) -> int:
-    """Returns the partition of `__share_group_state` that holds a key. Every acknowledgement needs it."""
+    """Returns the partition of `__share_group_state` that holds a key."""
     return partition_for(str(key), partitions)
 
 

@@ -114,6 +114,8 @@ class IdleWheel:
         bucket = self._bucket_of.pop(connection, None)
         if bucket is not None and bucket in self._buckets:
             del self._buckets[bucket][connection]
+            if not self._buckets[bucket]:
+                del self._buckets[bucket]
         self._receiving.pop(connection, None)
 
     def started_receiving(self, connection: WatchedConnection) -> None:

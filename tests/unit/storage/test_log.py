@@ -11,7 +11,7 @@ from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import OffsetAndEpoch, Uuid
 from protocol.records.batch import iter_batches
 from protocol.wire import Buffer
-from storage.failures import CorruptLogError, DiskFullError
+from storage.failures import CorruptLogError, DiskFullError, TransientStorageError
 from storage.files import File
 from storage.log import Log, TimestampAndOffset, remove_files
 from storage.log_config import LogConfig
@@ -223,15 +223,17 @@ class TestRead:
         files.is_cold = False
         assert log.read(4, 1000, max_offset=FAR, wait=False).read_nowait() == found.read()
 
-    def test_slice_outlives_its_segment(self) -> None:
+    def test_slice_outlives_its_segment_until_the_files_are_removed(self) -> None:
         log = self.filled()
         found = log.read(0, 1000, max_offset=FAR)
         data = found.read()
         log.update_high_watermark(FAR)
         log.advance_log_start_offset(90)
         log.delete_old_segments(NOW)
-        remove_files(log.files, log.take_deletions(FAR))
         assert found.read() == data
+        remove_files(log.files, log.take_deletions(FAR))
+        with pytest.raises(TransientStorageError, match="the segment has been deleted"):
+            found.read()
 
     def test_gaps_between_batches_and_segments(self) -> None:
         log = new_log(LogConfig(segment_bytes=200))

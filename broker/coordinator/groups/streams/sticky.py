@@ -37,12 +37,13 @@ def assign(
 
 class _Process:
     def __init__(self) -> None:
-        self.threads: list[_Thread] = []
+        self.thread_indexes: list[int] = []
+        """Positions in `_Plan.threads`. References to the threads would form a cycle."""
         self.tasks: set[Task] = set()
 
     @property
     def load(self) -> float:
-        return len(self.tasks) / len(self.threads)
+        return len(self.tasks) / len(self.thread_indexes)
 
 
 class _Thread:
@@ -87,7 +88,7 @@ class _Plan:
         for index, member in enumerate(members):
             process = self._processes.setdefault(member.process_id, _Process())
             thread = _Thread(member.member_id, process)
-            process.threads.append(thread)
+            process.thread_indexes.append(index)
             self.threads.append(thread)
             self._runners.update(dict.fromkeys(member.assigned.active, thread))
             reached, standby = offsets.get(member.member_id, NO_OFFSETS).reached, member.assigned.standby
@@ -137,7 +138,8 @@ class _Plan:
             taken = [heapq.heappop(queue)]
             while task in taken[-1][-1].tasks:
                 taken.append(heapq.heappop(queue))
-            self._give(min(taken[-1][-1].threads, key=lambda each: each.count), task, share)
+            threads = (self.threads[index] for index in taken[-1][-1].thread_indexes)
+            self._give(min(threads, key=lambda each: each.count), task, share)
             for _, index, process in taken:
                 heapq.heappush(queue, (process.load, index, process))
 

@@ -77,7 +77,7 @@ async def test_a_look_at_everything_finds_the_rest_once_memory_has_grown(
     collection: GcScheduler, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     frozen = await left_alone(collection, monkeypatch)
-    look = collection._look_daily if name == "MUCH" else collection._look_at_old
+    look = collection._look_periodically if name == "MUCH" else collection._look_at_old
     collection._known = 0
     monkeypatch.setattr(gc_scheduler, name, 2 * gc_scheduler.blocks_in_use())
     look()
