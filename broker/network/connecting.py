@@ -11,6 +11,8 @@ import socket
 from collections.abc import Callable
 from typing import TypeVar
 
+from broker.environment.dns import resolver
+
 P = TypeVar("P", bound=asyncio.BaseProtocol)
 
 
@@ -20,7 +22,7 @@ async def connect(make: Callable[[], P], host: str, port: int) -> P:
     Raises ConnectionRefusedError where a machine answered that there is no such listener, else some other OSError."""
     loop = asyncio.get_running_loop()
     failures: list[OSError] = []
-    for address in await _addresses(host, port):
+    for address in await _addresses(host):
         try:
             transport, protocol = await loop.create_connection(make, address, port)
             opened = transport.get_extra_info("socket")
@@ -33,13 +35,12 @@ async def connect(make: Callable[[], P], host: str, port: int) -> P:
     raise (refusals or failures)[0]
 
 
-async def _addresses(host: str, port: int) -> list[str]:
+async def _addresses(host: str) -> list[str]:
     try:
         ipaddress.ip_address(host.partition("%")[0])
         return [host]
     except ValueError:
-        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        return list(dict.fromkeys(str(info[4][0]) for info in found))
+        return await resolver.resolve(host)
 
 
 async def is_refused(host: str, port: int, timeout_s: float) -> bool:

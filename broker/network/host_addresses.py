@@ -9,8 +9,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable
 
-from broker.environment.environment import Executor
-from broker.network.sockets import addresses_of
+from broker.network.sockets import address_of, addresses_of
 
 log = logging.getLogger(__name__)
 
@@ -30,19 +29,16 @@ class HostAddresses:
         self.found[host] = addresses_of(host)
         self._asked.add(host)
 
-    def ask_for(self, hosts: Iterable[str], executor: Executor) -> None:
+    def ask_for(self, hosts: Iterable[str]) -> None:
         """Finds the addresses of those hosts that nobody has asked for yet."""
-        names = []
         for host in [each for each in hosts if each not in self._asked]:
             self._asked.add(host)
             try:
                 self.found[host] = addresses_of(host, only_literal=True)
             except (OSError, UnicodeError):
-                names.append(host)
-        if names:
-            task = asyncio.get_running_loop().create_task(self._look_up(names, executor))
-            self._looking_up.add(task)
-            task.add_done_callback(self._looking_up.discard)
+                task = asyncio.get_running_loop().create_task(self._look_up(host))
+                self._looking_up.add(task)
+                task.add_done_callback(self._looking_up.discard)
 
     def forget(self) -> None:
         """Has all hosts looked up anew that are asked for from now on."""
@@ -54,16 +50,12 @@ class HostAddresses:
         for task in self._looking_up:
             task.cancel()
 
-    async def _look_up(self, names: Iterable[str], executor: Executor) -> None:
-        for name in names:
-            try:
-                self.found[name] = await executor.run(addresses_of, name)
-            except (OSError, UnicodeError) as error:
-                log.error(
-                    "%s: %s has no effect, because the address of this host is not known: %s",
-                    self._setting,
-                    name,
-                    error,
-                )
-            else:
-                self._on_found()
+    async def _look_up(self, name: str) -> None:
+        from broker.environment.dns import resolver  # Most nodes never look up a name.
+
+        try:
+            self.found[name] = frozenset(map(address_of, await resolver.resolve(name)))
+        except OSError as error:
+            log.error("%s: %s has no effect, because DNS does not resolve it: %s", self._setting, name, error)
+        else:
+            self._on_found()

@@ -58,7 +58,7 @@ def cause_of(error: BaseException) -> str:
         case ConnectionRefusedError():
             return "it refuses connections, so nothing listens there, or a firewall is in between"
         case socket.gaierror():
-            return f"the name is not found ({error.strerror or error})"
+            return f"DNS does not resolve its name ({error.strerror or error})"
         case OSError() if error.errno in _NO_ROUTE:
             return "there is no route to it"
         case _:

@@ -114,7 +114,7 @@ class NodeListeners:
 
     def _limit_connections(self) -> None:
         if self._servers:
-            self._hosts.ask_for(self._config.max_connections_per_ip_overrides, self._servers[0].executor)
+            self._hosts.ask_for(self._config.max_connections_per_ip_overrides)
         limits = connection_limits(self._config, self._hosts.found)
         for server in self._servers:
             server.limit_connections(limits)

@@ -79,7 +79,7 @@ class QuorumMember:
         self._is_open = False
         self._registrar: ControllerRegistrar | None = None
         self.quotas = NodeQuotas(config, environment.clock)
-        self.address_quota = AddressQuota(self.quotas.windows, environment.clock, environment.executor)
+        self.address_quota = AddressQuota(self.quotas.windows, environment.clock)
         self.controller: Controller | None = None
         """The controller, if this node has the role of one."""
         self.requests: ControllerRequests | None = None

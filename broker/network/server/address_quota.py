@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterable
 from typing import Final
 
-from broker.environment.environment import Clock, Executor
+from broker.environment.environment import Clock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import IP, MetadataImage, QuotaEntity
 from broker.metadata.publishers import LoaderManifest, LongWork, work_on_changes
@@ -24,10 +24,9 @@ TRACKED_MAX: Final = 10_000
 
 
 class AddressQuota:
-    def __init__(self, windows: Windows, clock: Clock, executor: Executor) -> None:
+    def __init__(self, windows: Windows, clock: Clock) -> None:
         self._windows = windows
         self._clock = clock
-        self._executor = executor
         self._default: float | None = None
         self._limits: dict[str, float] = {}
         """The limits of single addresses, as `address_of` writes them."""
@@ -56,7 +55,7 @@ class AddressQuota:
             yield
         if names:
             self._hosts.forget()
-            self._hosts.ask_for(self._limits_of_names, self._executor)
+            self._hosts.ask_for(self._limits_of_names)
             self._apply_names()
 
     def _change_host(self, host: str, limit: float | None) -> bool:

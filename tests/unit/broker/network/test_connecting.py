@@ -9,6 +9,7 @@ import pytest
 
 from broker.network.connecting import connect, is_refused
 from broker.network.sockets import bind
+from tests.support.dns import fake_dns
 
 
 async def test_a_listener_is_found_and_left_alone() -> None:
@@ -47,5 +48,6 @@ async def test_a_refusal_is_told_as_one_whatever_the_host_resolves_to(host: str)
         await connect(asyncio.Protocol, host, port)
 
 
-async def test_no_answer_is_no_refusal() -> None:
-    assert not await is_refused("name.invalid", 1, 10)
+async def test_no_answer_is_no_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    with fake_dns(monkeypatch):
+        assert not await is_refused("name.invalid", 1, 10)

@@ -105,7 +105,7 @@ async def test_the_wrong_listener_of_the_right_cluster(expected: int, cause: str
 
 def test_causes_of_the_system_are_told_in_words() -> None:
     assert cause_of(OSError(errno.EHOSTUNREACH, "x")) == "there is no route to it"
-    assert "the name is not found" in cause_of(socket.gaierror(-2, "Name or service not known"))
+    assert "DNS does not resolve its name" in cause_of(socket.gaierror(-2, "Name or service not known"))
 
 
 def test_nodes_are_named_by_their_ids() -> None:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import cast
 
 import pytest
 
-from broker.environment.environment import Executor
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE
 from broker.metadata.publishers import LoaderManifest, Publisher
@@ -43,7 +41,7 @@ def acl(number: int) -> AccessControlEntryRecord:
     [
         (lambda: no_quotas(CLOCK), lambda number: quota_record("producer_byte_rate", 1.0, user=f"u{number}")),
         (
-            lambda: AddressQuota(Windows(), CLOCK, cast(Executor, None)),
+            lambda: AddressQuota(Windows(), CLOCK),
             lambda number: quota_record("connection_creation_rate", 1.0, ip=f"10.1.{number // 200}.{number % 200}"),
         ),
         (lambda: Authorizer([]), acl),

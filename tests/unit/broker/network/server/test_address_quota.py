@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from typing import cast
 
 import pytest
 
-from broker.environment.environment import Executor, SystemClock, ThreadExecutor
+from broker.environment.environment import SystemClock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
@@ -16,6 +15,7 @@ from broker.network.server.address_quota import KEY, AddressQuota
 from broker.security.quotas.rates import Windows
 from protocol.metadata.configs import ClientQuotaRecord
 from tests.support.clock import ManualClock
+from tests.support.dns import fake_dns
 from tests.support.quotas import quota_record
 from tests.support.waiting import until
 from tests.unit.broker.network.server.harness import serving
@@ -30,7 +30,7 @@ def told(quota: AddressQuota, *records: ClientQuotaRecord) -> AddressQuota:
 
 
 def new_quota(clock: ManualClock) -> AddressQuota:
-    return AddressQuota(Windows(2, 1000), clock, cast(Executor, None))
+    return AddressQuota(Windows(2, 1000), clock)
 
 
 def test_an_address_has_its_own_limit_or_that_of_all() -> None:
@@ -52,18 +52,18 @@ def test_only_so_many_addresses_are_remembered(monkeypatch: pytest.MonkeyPatch) 
     assert list(quota._rates) == ["2", "3"]
 
 
-async def test_names_of_hosts_are_looked_up() -> None:
-    executor = ThreadExecutor(1)
-    quota = AddressQuota(Windows(), SystemClock(), executor)
-    told(quota, quota_record(KEY, 1, ip="localhost"), quota_record(KEY, 1, ip="no.such.host.invalid"))
-    await until(lambda: "127.0.0.1" in quota._limits_by_name)
-    quota.close()
-    executor.close()
+async def test_names_of_hosts_are_looked_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    with fake_dns(monkeypatch) as dns:
+        dns.silent.add("a-silent-host")
+        quota = AddressQuota(Windows(), SystemClock())
+        told(quota, *(quota_record(KEY, 1, ip=name) for name in ("a-silent-host", "localhost", "unknown")))
+        await until(lambda: "127.0.0.1" in quota._limits_by_name)
+        quota.close()
 
 
 async def test_one_connection_too_many_is_closed_after_a_pause() -> None:
     async with serving() as harness:
-        quota = AddressQuota(Windows(2, 200), SystemClock(), harness.server.executor)
+        quota = AddressQuota(Windows(2, 200), SystemClock())
         harness.server._address_quota = told(quota, quota_record(KEY, 5, ip=None))
         first, second = await harness.connect(), await harness.connect()
         for client in (first, second):

@@ -1,0 +1,109 @@
+"""Resolves host names so that one name that DNS does not answer delays no other.
+
+`getaddrinfo` blocks and cannot be cancelled. The event loop runs it on two threads, which the abandoned lookups of a
+dead host soon fill. Here each name has at most one lookup at a time, on a thread of its own. The last good addresses of
+a name are used while DNS is slow or fails temporarily, but not once DNS says that the name does not exist.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Final
+
+FALLBACK_AFTER_S: Final = 0.5
+"""How long a caller waits for DNS before it takes the last good addresses."""
+LOOKUPS_MAX: Final = 256
+NAMES_MAX: Final = 4096
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _Host:
+    addresses: list[str] | None = None
+    lookup: Future[list[str]] | None = None
+    is_stale: bool = False
+    """Whether DNS has failed since `addresses` were resolved."""
+
+    @property
+    def is_resolving(self) -> bool:
+        return self.lookup is not None and not self.lookup.done()
+
+
+def _getaddrinfo(name: str) -> list[str]:
+    found = socket.getaddrinfo(name.encode() if name.isascii() else name, None, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys(str(each[4][0]) for each in found))
+
+
+class Resolver:
+    def __init__(self, getaddrinfo: Callable[[str], list[str]] = _getaddrinfo) -> None:
+        self._getaddrinfo = getaddrinfo
+        self._hosts: dict[str, _Host] = {}
+        self._threads = threading.Semaphore(LOOKUPS_MAX)
+
+    def is_resolving(self, name: str) -> bool:
+        """Tells whether callers are waiting for DNS, because there is no address to fall back on."""
+        host = self._hosts.get(name)
+        return host is not None and host.addresses is None and host.is_resolving
+
+    async def resolve(self, name: str) -> list[str]:
+        """Returns the addresses of a host, in the order in which to try them. Raises `socket.gaierror`."""
+        host = self._get_host(name)
+        is_overdue = host.is_stale and host.is_resolving
+        try:
+            if host.lookup is None or host.lookup.done():
+                host.lookup = self._start_lookup(name, host)
+            async with asyncio.timeout(None if host.addresses is None else 0 if is_overdue else FALLBACK_AFTER_S):
+                return await asyncio.wrap_future(host.lookup)
+        except (TimeoutError, socket.gaierror) as error:
+            addresses = host.addresses
+            if addresses is None:
+                raise
+            if not host.is_stale:
+                host.is_stale = True
+                cause = error.strerror or "no response"
+                logger.warning("DNS does not resolve %s (%s); using its last address, %s", name, cause, addresses[0])
+            return addresses
+
+    def _get_host(self, name: str) -> _Host:
+        host = self._hosts[name] = self._hosts.pop(name, None) or _Host()
+        if len(self._hosts) > NAMES_MAX:
+            del self._hosts[next(key for key, each in self._hosts.items() if not each.is_resolving)]
+        return host
+
+    def _start_lookup(self, name: str, host: _Host) -> Future[list[str]]:
+        if not self._threads.acquire(blocking=False):
+            raise socket.gaierror(socket.EAI_AGAIN, f"{LOOKUPS_MAX} other names are waiting for DNS")
+        lookup: Future[list[str]] = Future()
+        lookup.set_running_or_notify_cancel()  # A caller that gives up must not cancel it for the others.
+        # A daemon, so that the node stops without waiting for DNS.
+        threading.Thread(target=self._run_lookup, args=(name, host, lookup), name="dns", daemon=True).start()
+        return lookup
+
+    def _run_lookup(self, name: str, host: _Host, lookup: Future[list[str]]) -> None:
+        """Stores the result itself, because all callers may have given up by then."""
+        try:
+            addresses = self._getaddrinfo(name)
+        except (OSError, ValueError) as error:
+            failure = error if isinstance(error, socket.gaierror) else socket.gaierror(socket.EAI_FAIL, str(error))
+            if failure.errno not in (socket.EAI_AGAIN, socket.EAI_FAIL):
+                host.addresses = None  # They may belong to another host by now.
+            self._threads.release()
+            lookup.set_exception(failure)
+        else:
+            host.addresses = addresses
+            if host.is_stale:
+                host.is_stale = False
+                logger.info("DNS resolves %s again", name)
+            self._threads.release()
+            lookup.set_result(addresses)
+
+
+resolver: Final = Resolver()
+"""DNS is the same for all nodes of a process. Simulated nodes have addresses only, and never use it."""
