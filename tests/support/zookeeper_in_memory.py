@@ -123,6 +123,7 @@ class MemoryClient:
         self._child_watches: dict[str, set[Watch]] = {}
         self.is_connected = True
         self.commits = 0
+        self.auth_data: set[tuple[str, str]] = set()
         server.clients.append(self)
 
     @property

@@ -13,13 +13,22 @@ from itertools import islice
 from typing import Any, Final
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException, NoAuthError, NodeExistsError
+from kazoo.exceptions import InvalidACLError, KazooException, NoAuthError, NodeExistsError
 from kazoo.protocol.states import KazooState, WatchedEvent
 
 from zookeeper.bridge.brokers import FOLDERS, why_not_here
 from zookeeper.bridge.errors import NO_RIGHTS, Away, BridgeError, Overtaken
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, Node, Tree
-from zookeeper.migration.kazoo_client import ANSWER_S, LOST, Change, ask, begin_changes, portions
+from zookeeper.migration.kazoo_client import (
+    ANSWER_S,
+    INVALID_ACL,
+    LOST,
+    Change,
+    ask,
+    begin_changes,
+    inherit_acl,
+    portions,
+)
 from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID, CONTROLLER, CONTROLLER_EPOCH
 from zookeeper.migration.znodes.content import write_object
 from zookeeper.migration.znodes.topics import TOPICS, topic_path
@@ -34,7 +43,7 @@ class Session:
         self._wake = wake
         self._changed: set[str] = set()
         with _answers():
-            self._acl = client.get_acls("/")[0]
+            self._acl = inherit_acl(client, client.get_acls("/")[0])
         self._is_active = False
         self._epoch_version = 0
         self.epoch = 0
@@ -181,9 +190,10 @@ class Session:
         if not any(isinstance(result, Exception) for result in results):
             return
         self.has_watches = False  # Everything is read again.
-        if any(isinstance(result, NoAuthError) for result in results):
-            raise BridgeError(NO_RIGHTS)
         with _answers():
+            for result in results:
+                if isinstance(result, NoAuthError | InvalidACLError):
+                    raise result
             epoch = self._client.exists(CONTROLLER_EPOCH)
         if epoch is None or epoch.version != self._epoch_version:
             self._is_active = False
@@ -227,5 +237,7 @@ class _answers:
             raise Away from error
         if isinstance(error, NoAuthError):
             raise BridgeError(NO_RIGHTS) from error
+        if isinstance(error, InvalidACLError):
+            raise BridgeError(f"ZooKeeper: {INVALID_ACL}") from error
         if isinstance(error, KazooException):
             raise Overtaken(str(error) or type(error).__name__) from error

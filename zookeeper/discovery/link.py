@@ -17,6 +17,8 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import (
     AuthFailedError,
     BadVersionError,
+    ConnectionClosedError,
+    InvalidACLError,
     KazooException,
     NoAuthError,
     NodeExistsError,
@@ -32,7 +34,7 @@ from client.zookeeper import ROSTER
 from zookeeper.bridge.errors import Away
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
 from zookeeper.discovery.roster import NODES, Presence, Roster, View
-from zookeeper.migration.kazoo_client import Login, new_client
+from zookeeper.migration.kazoo_client import INVALID_ACL, LOST, Login, inherit_acl, new_client
 from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID
 from zookeeper.migration.znodes.topics import TOPICS
 
@@ -41,6 +43,10 @@ SESSION_S: Final = 6.0
 PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
 ANSWER_S: Final = 3.0
+_NEEDS_LOGIN: Final = (
+    "it refuses the ACL of a new znode: zookeeper.set.acl=true needs a login to ZooKeeper. Name a JAAS file with a "
+    "section Client in KAFKA_OPTS, or set zookeeper.set.acl=false"
+)
 
 
 class Denied(Away):
@@ -152,7 +158,7 @@ class Link:
                 self._create(client, parent, b"")
         acl = [*CREATOR_ALL_ACL, *READ_ACL_UNSAFE]
         if not self.access.sets_acl:
-            acl = client.get_acls_async(parent).get(timeout=ANSWER_S)[0]
+            acl = inherit_acl(client, client.get_acls_async(parent).get(timeout=ANSWER_S)[0])
         client.create_async(path, data, acl=acl, ephemeral=is_ephemeral).get(timeout=ANSWER_S)
 
     @contextmanager
@@ -167,9 +173,12 @@ class Link:
         except (NoAuthError, AuthFailedError, SessionClosedRequireSaslError) as error:
             self.close()
             raise Denied("it refuses this login: name a JAAS file with a section Client in KAFKA_OPTS") from error
+        except InvalidACLError as error:
+            self.close()
+            raise Denied(_NEEDS_LOGIN if self.access.sets_acl else INVALID_ACL) from error
         except (KazooException, KazooTimeoutError, OSError) as error:
             self.close()
-            raise Away(cause_of(error) if isinstance(error, OSError) else "it does not answer") from error
+            raise Away(_describe_failure(error)) from error
 
     def _connect(self) -> None:
         self.local_host = self._probe()
@@ -184,6 +193,14 @@ class Link:
             with suppress(OSError):
                 return _local_host(server)
         return _local_host(last)
+
+
+def _describe_failure(error: Exception) -> str:
+    if isinstance(error, OSError):
+        return cause_of(error)
+    if isinstance(error, (*LOST, ConnectionClosedError)):
+        return "it does not answer"
+    return f"it refuses a request with {type(error).__name__}"
 
 
 def _local_host(server: tuple[str, int]) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from kazoo.exceptions import AuthFailedError, KazooException, NoAuthError, NodeExistsError, NoNodeError
+from kazoo.exceptions import AuthFailedError, InvalidACLError, KazooException, NoAuthError, NodeExistsError, NoNodeError
 from kazoo.retry import KazooRetry, RetryFailedError
 from kazoo.security import ACL
 
@@ -16,11 +16,13 @@ from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import (
     ANSWER_S,
     CONNECT_S,
+    INVALID_ACL,
     LOST,
     Change,
     Login,
     ask,
     begin_changes,
+    inherit_acl,
     new_client,
     portions,
 )
@@ -149,7 +151,8 @@ class ZooKeeper:
         parent = path.rpartition("/")[0]
         if parent not in self._acls:
             try:
-                self._acls[parent] = self._client.retry(self._client.get_acls, parent or "/")[0]
+                acl, _ = self._client.retry(self._client.get_acls, parent or "/")
+                self._acls[parent] = inherit_acl(self._client, acl)
             except NoNodeError:
                 self._acls[parent] = self._acl_for(parent) if parent else []
         self._acls[path] = self._acls[parent]
@@ -168,6 +171,8 @@ class _explained:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         if isinstance(error, NoAuthError | AuthFailedError):
             why = "it refuses this user: log in as the brokers do (--jaas FILE, or --digest FILE)"
+        elif isinstance(error, InvalidACLError):
+            why = INVALID_ACL
         elif isinstance(error, (*LOST, RetryFailedError)):
             why = "no answer. Is the address that of zookeeper.connect, and does ZooKeeper run?"
         elif isinstance(error, KazooException | OSError):

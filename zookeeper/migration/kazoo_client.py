@@ -15,7 +15,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss, NoNodeError, OperationTimeoutError, SessionExpiredError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
-from kazoo.security import ACL
+from kazoo.security import ACL, Id, Permissions, make_digest_acl_credential
 
 from client.credentials.zookeeper import NewSocket, ZooKeeperHandler
 
@@ -27,10 +27,12 @@ BYTES_AT_ONCE: Final = 400_000
 CONNECT_S: Final = 15.0
 ANSWER_S: Final = 30.0
 ANY_VERSION: Final = -1
+INVALID_ACL: Final = "it refuses the ACL that a new znode inherits from its parent (InvalidACL)"
 
 LOST: Final = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, KazooTimeoutError)
 """A request or its answer was lost, with the connection or the session. What it asked for may have been done."""
 
+logger = logging.getLogger(__name__)
 logging.getLogger("kazoo").setLevel(logging.CRITICAL)
 
 
@@ -67,6 +69,33 @@ def new_client(address: str, login: Login, session_s: float, retry: KazooRetry |
         connection_retry=KazooRetry(max_tries=-1, delay=0.1, max_delay=1, max_jitter=0.1),
         command_retry=retry,
     )
+
+
+def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
+    """Returns the ACL for a new znode, given that of its parent as this client has read it.
+
+    ZooKeeper shows a digest as `USER:x` to clients without ADMIN (ZOOKEEPER-1392), and a copy of that would match
+    nobody. The client's own digest is restored, and the others are left out. In their place, those who may create
+    znodes get ADMIN, so that the ACL can still be changed; they could have chosen any ACL for the znode anyway.
+    """
+    logins = (text.partition(":") for scheme, text in client.auth_data if scheme == "digest")
+    own = {f"{user}:x": make_digest_acl_credential(user, password) for user, _, password in logins}
+    entries, masked = [], []
+    for perms, (scheme, name) in parent:
+        if scheme != "digest" or not name.endswith(":x"):
+            entries.append(ACL(perms, Id(scheme, name)))
+        elif name in own:
+            entries.append(ACL(perms, Id(scheme, own[name])))
+        else:
+            masked.append(name.removesuffix(":x"))
+    if not masked:
+        return entries
+    logger.warning(
+        "ZooKeeper hides the digests of %s from this client, which lacks ADMIN. New znodes get their parent's ACL "
+        "without these users, and with ADMIN for all who may create znodes",
+        ", ".join(masked),
+    )
+    return [ACL(perms | Permissions.ADMIN if perms & Permissions.CREATE else perms, who) for perms, who in entries]
 
 
 def ask(
