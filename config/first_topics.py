@@ -30,10 +30,16 @@ class FirstTopic(NamedTuple):
 
 def first_topics(environ: Mapping[str, str]) -> list[FirstTopic]:
     """Returns the topics that the environment names. Raises ConfigError."""
-    separators = environ.get(SEPARATOR_VARIABLE) or ","
+    separators = _unquote(environ.get(SEPARATOR_VARIABLE, "")) or ","
     separators = _ESCAPED.get(separators, separators)
-    entries = re.split(f"[{re.escape(separators)}]", environ.get(VARIABLE, ""))
-    return [_parse(entry.strip()) for entry in entries if entry.strip()]
+    entries = re.split(f"[{re.escape(separators)}]", _unquote(environ.get(VARIABLE, "")))
+    return [_parse(_unquote(entry.strip())) for entry in entries if entry.strip()]
+
+
+def _unquote(text: str) -> str:
+    """Compose keeps the quotes of `- KEY="VALUE"` in the value. The original image's shell script removes them."""
+    quoted = re.fullmatch(r"""\s*(?:"([^"]*)"|'([^']*)')\s*""", text)
+    return text if quoted is None else quoted[1] or quoted[2] or ""
 
 
 def _parse(entry: str) -> FirstTopic:

@@ -51,7 +51,7 @@ class OldSettings:
         self.node_id = _number(texts, "node.id", -1) if "node.id" in texts else _number(texts, "broker.id", -1)
         """None if ZooKeeper has to give one."""
         self.first_id = (_number(texts, "reserved.broker.max.id", 1000) or 0) + 1
-        self._name = texts.get(NAMES, "").partition(",")[0].strip().upper()
+        self._name = _find_controller_listener(texts)
         if self._name:
             texts |= listener_settings(texts, texts.get("listeners", "").split(","), [self._name])
             texts.setdefault(PROTOCOL_MAP, f"{_USUAL_MAP},{self._name}:PLAINTEXT")
@@ -108,6 +108,17 @@ class OldSettings:
 
 
 _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
+
+
+def _find_controller_listener(texts: Mapping[str, str]) -> str:
+    """Returns the name of the listener that the settings open for the controller, or "" if there is none.
+
+    Files keep controller.listener.names from attempts with KRaft. It is ignored unless it names a listener that brokers
+    do not need."""
+    name = texts.get(NAMES, "").partition(",")[0].strip().upper()
+    opened = {entry.partition(":")[0].strip().upper() for entry in texts.get("listeners", "").split(",")} - {""}
+    inter_broker = texts.get(INTER_BROKER) or texts.get("security.inter.broker.protocol") or "PLAINTEXT"
+    return name if name in opened and len(opened) > 1 and name != inter_broker.upper() else ""
 
 
 def _named(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:

@@ -15,6 +15,10 @@ from config.first_topics import FirstTopic, first_topics
         ("a:1:1\n  b:2:1\n", "\n", [FirstTopic("a", 1, 1, None), FirstTopic("b", 2, 1, None)]),
         ("a:1:1\nnn:2:1", r"$'\n'", [FirstTopic("a", 1, 1, None), FirstTopic("nn", 2, 1, None)]),
         ("a:1:1:compact,delete;b:1:1", ";", [FirstTopic("a", 1, 1, "compact,delete"), FirstTopic("b", 1, 1, None)]),
+        ('"a:3:1,b:1:1:compact"', None, [FirstTopic("a", 3, 1, None), FirstTopic("b", 1, 1, "compact")]),
+        ("'a:3:1','b:1:1'", None, [FirstTopic("a", 3, 1, None), FirstTopic("b", 1, 1, None)]),
+        ('"a:3:1 b:1:1"', '" "', [FirstTopic("a", 3, 1, None), FirstTopic("b", 1, 1, None)]),
+        ('""', None, []),
         ("a", None, [FirstTopic("a", -1, -1, None)]),
     ],
 )

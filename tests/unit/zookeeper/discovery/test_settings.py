@@ -55,6 +55,33 @@ def loaded(place: Place = PLACE, /, **environ: str) -> LoadedConfig:
             "PLAINTEXT://:1 OWN://:2",
             "PLAINTEXT://:1",
         ),
+        (
+            {"KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER"},
+            "PLAINTEXT://:9092 CONTROLLER://:14092",
+            "PLAINTEXT://:9092",
+        ),
+        (
+            {"KAFKA_CONTROLLER_LISTENER_NAMES": "PLAINTEXT"},
+            "PLAINTEXT://:9092 CONTROLLER://:14092",
+            "PLAINTEXT://:9092",
+        ),
+        (
+            {
+                "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+                "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+            },
+            "PLAINTEXT://:9092 QUORUM://:14092",
+            "PLAINTEXT://:9092",
+        ),
+        (
+            {
+                "KAFKA_CONTROLLER_LISTENER_NAMES": "PLAINTEXT",
+                "KAFKA_LISTENERS": "PLAINTEXT://:1,OUT://:2",
+                "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "OUT:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+            },
+            "PLAINTEXT://:1 OUT://:2 CONTROLLER://:14092",
+            "PLAINTEXT://:1 OUT://:2",
+        ),
     ],
 )
 def test_listeners(environ: dict[str, str], listeners: str, advertised: str) -> None:
