@@ -18,7 +18,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 EXTRAS = PROJECT["project"]["optional-dependencies"]
-NAMES = tuple(f"python3.{minor}" for minor in range(11, 15))
+NAMES = tuple(f"python3.{minor}" for minor in range(11, 16))
 OLDEST = "3.11"
 TESTS = ("tests/unit", "tests/clients/test_pythons.py")
 

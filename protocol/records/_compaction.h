@@ -455,7 +455,7 @@ static PyObject *filter_records(PyObject *Py_UNUSED(module), PyObject *args)
                                                     &outcome);
         if (is_good == 0)
             result = Py_NewRef(Py_None);
-        else if (is_good > 0 && (outcome.size == 0 || _PyBytes_Resize(&made, (Py_ssize_t)outcome.size) == 0))
+        else if (is_good > 0 && (outcome.size == 0 || truncate_bytes(&made, (Py_ssize_t)outcome.size) == 0))
             result = Py_BuildValue("(LLO)", (long long)outcome.kept, (long long)outcome.without_key,
                                    outcome.size ? made : Py_None);
     }

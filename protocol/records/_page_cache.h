@@ -54,7 +54,7 @@ static PyObject *read_bytes(int fd, Py_ssize_t size, off_t offset, int flags)
         return NULL;
     }
     if (count < size)
-        _PyBytes_Resize(&data, count);
+        truncate_bytes(&data, count);
     return data;
 }
 

@@ -118,5 +118,5 @@ static int add_item(PyObject *list, PyObject *item)
 static PyObject *not_plain(void)
 {
     PyErr_Clear();
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }

@@ -14,8 +14,9 @@ from __future__ import annotations
 import zlib
 from collections.abc import Callable
 from enum import IntEnum
+from functools import cache
 from struct import Struct
-from typing import Final
+from typing import Any, Final
 
 from protocol.errors import DecodeError
 from protocol.wire import Buffer
@@ -202,27 +203,40 @@ def _snappy_size(chunk: memoryview) -> int:
 # lz4: one frame of independent blocks; what follows the frame is ignored, linked blocks are refused, as Kafka does
 
 
-def _compress_lz4(data: Buffer, level: int | None) -> bytes:
-    import lz4.frame
+@cache
+def _import_lz4() -> Any:
+    """Returns `lz4.frame`, or None if it is not installed. cramjam, which is slower, then takes its place."""
+    try:
+        import lz4.frame
+    except ImportError:
+        return None
+    return lz4.frame
 
+
+def _compress_lz4(data: Buffer, level: int | None) -> bytes:
+    lz4 = _import_lz4()
     # Kafka's default level 9 means lz4's fast compressor, any other one its high compression of that level.
     fast = level is None or level == DEFAULT_LEVELS[CompressionType.LZ4]
-    frame: bytes = lz4.frame.compress(
-        data,
-        compression_level=0 if fast or level is None else max(level, 3),
-        block_size=lz4.frame.BLOCKSIZE_MAX64KB,
-        block_linked=False,
-        store_size=False,
+    level = 0 if fast or level is None else max(level, 3)
+    if lz4 is None:
+        import cramjam
+
+        compressor = cramjam.lz4.Compressor(level=level, content_checksum=False, block_linked=False)
+        compressor.compress(bytes(data))
+        return bytes(compressor.finish())
+    frame: bytes = lz4.compress(
+        data, compression_level=level, block_size=lz4.BLOCKSIZE_MAX64KB, block_linked=False, store_size=False
     )
     return frame
 
 
 def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
-    import lz4.frame
-
+    lz4 = _import_lz4()
     view = memoryview(data)
     end, size_max = _lz4_frame(view)
-    frame = lz4.frame.LZ4FrameDecompressor()
+    if lz4 is None:
+        return _decompress_lz4_with_cramjam(view[:end], size_max, max_bytes)
+    frame = lz4.LZ4FrameDecompressor()
     try:
         output: bytes = frame.decompress(view[:end], max_length=min(size_max, max_bytes) + 1)
     except (RuntimeError, MemoryError, EOFError) as error:
@@ -234,22 +248,34 @@ def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
     return output
 
 
+def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: int) -> bytes:
+    import mmap
+
+    import cramjam
+
+    # Anonymous pages cost nothing until they are written, and a frame may claim far more than it holds.
+    with mmap.mmap(-1, min(size_max, max_bytes) + 1) as output:
+        try:
+            size = cramjam.lz4.decompress_into(frame, output)
+        except cramjam.DecompressionError as error:
+            if "whole buffer" not in str(error):
+                raise DecodeError(f"malformed lz4 data: {error}") from None
+            size = len(output)
+        if size > max_bytes:
+            raise _too_large("lz4", max_bytes)
+        return output[:size]
+
+
 def with_lz4_header_checksum(data: Buffer) -> bytes:
     """Return an lz4 frame with the right checksum in its header. In messages of format 0 Kafka takes any, because its
     clients computed another one (KAFKA-3160)."""
-    import lz4.frame
+    import xxhash
 
     view = memoryview(data)
     _lz4_frame(view)
-    flags, descriptor = view[4], view[5]
-    header: bytes = lz4.frame.compress_begin(
-        lz4.frame.create_compression_context(),
-        block_size=descriptor >> 4,
-        block_linked=False,
-        content_checksum=bool(flags & 0x04),
-        block_checksum=bool(flags & 0x10),
-    )
-    return header + view[15 if flags & 0x08 else 7 :]
+    position = 14 if view[4] & 0x08 else 6
+    checksum = xxhash.xxh32_intdigest(view[4:position]) >> 8 & 0xFF
+    return b"%b%c%b" % (view[:position], checksum, view[position + 1 :])
 
 
 def _lz4_frame(view: memoryview) -> tuple[int, int]:

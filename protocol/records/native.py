@@ -11,7 +11,12 @@ from typing import Final
 EDITION: Final = 1
 """Goes up, here and in _native.c, when a function of the helper changes or is added."""
 
-__all__ = ["native"]
+MISSING: Final = (
+    "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C "
+    "compiler and Python's headers (Debian: gcc python3-dev), and install Barnabas again"
+)
+
+__all__ = ["MISSING", "native"]
 
 try:
     from protocol.records import _native as native

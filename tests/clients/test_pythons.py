@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from protocol.records.native import native
 from tests.support.certificates import Authority, chain_of
 from tests.support.librdkafka import produce, read_all
 from tests.support.node import BarnabasNode
@@ -64,4 +65,5 @@ def test_records_come_back_by_tls(lacking: str, tmp_path: Path) -> None:
         assert node.stop() == 0
     finally:
         node.kill()
+    assert ("the C extension is missing" in node.log_text()) == (WITHOUT_HELPER in lacking or native is None)
     assert "Traceback" not in node.log_text(), node.log_text()

@@ -82,7 +82,10 @@ def node(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[type[FakeN
     for variable in [*os.environ]:
         if variable.startswith(("KAFKA_", "BARNABAS_", "CLUSTER_ID")):
             monkeypatch.delenv(variable)
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     yield Fake
+    for number, handler in handlers.items():  # `serve` leaves them ignored, which later tests' processes would inherit.
+        signal.signal(number, handler)
 
 
 def write_properties(directory: Path, extra: str = "") -> Path:
@@ -98,6 +101,14 @@ def run(*arguments: str | Path) -> int:
 def run_and_stop(node: type[FakeNode], *arguments: str | Path) -> int:
     node.on_start = signal.SIGTERM
     return run("serve", *arguments)
+
+
+def test_version_says_when_the_c_extension_is_missing(capsys, monkeypatch):
+    monkeypatch.setattr("protocol.records.native.native", None)
+    assert run("version", "--json") == OK
+    out, err = capsys.readouterr()
+    assert json.loads(out)["c_extension"] is False
+    assert "the C extension is missing" in err
 
 
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:

@@ -39,11 +39,13 @@ finally:
 
 
 def run(code: str, *arguments: str) -> tuple[int, str, str]:
-    done = subprocess.run([sys.executable, "-c", code, *arguments], cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-c", code, *arguments], cwd=ROOT, capture_output=True, text=True, timeout=60
+    )
     return done.returncode, done.stdout, done.stderr
 
 
-@pytest.mark.parametrize("module", ["broker", "argparse", "msgspec", "client.client", "protocol.messages.metadata"])
+@pytest.mark.parametrize("module", ["commands", "argparse", "msgspec", "client.client", "protocol.messages.metadata"])
 @pytest.mark.parametrize("command", ["topic list", "consume orders", "kafka-topics --list --bootstrap-server"])
 def test_it_ends_a_command_while_it_is_imported(command: str, module: str) -> None:
     assert run(AT_IMPORT, module, *command.split(), "127.0.0.1:1") == (130, "", "")

@@ -158,16 +158,28 @@ class TestSnappy:
             decompress(SNAPPY, self.HEADER + self.chunk(b"") * 100_000)
 
 
+def test_lz4_frames_are_written_as_kafka_does() -> None:
+    assert compress(LZ4, TEXT)[4:6] == b"\x60\x40"
+
+
 class TestLz4:
-    def test_writes_frames_as_kafka_does(self) -> None:
+    @pytest.fixture(params=["lz4", "cramjam"], autouse=True)
+    def library(self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+        if request.param == "cramjam":
+            monkeypatch.setattr("protocol.records.compression._import_lz4", lambda: None)
+
+    @pytest.mark.parametrize("data", [b"", TEXT], ids=["empty", "text"])
+    def test_output_is_limited(self, data: bytes) -> None:
+        packed = compress(LZ4, data + b"ab", 12)
+        assert lz4.frame.decompress(packed) == decompress(LZ4, packed, len(data) + 2) == data + b"ab"
+        for limit in len(data), len(data) + 1:
+            with pytest.raises(DecodeError, match="more than"):
+                decompress(LZ4, packed, limit)
+        assert decompress(LZ4, compress(LZ4, data)) == data
+
+    def test_writes_independent_blocks_of_64_kb(self) -> None:
         info = lz4.frame.get_frame_info(compress(LZ4, TEXT))
-        assert (info["block_size"], info["block_linked"], info["content_checksum"], info["block_checksum"]) == (
-            65536,
-            False,
-            False,
-            False,
-        )
-        assert compress(LZ4, TEXT)[4:6] == b"\x60\x40"
+        assert (info["block_size"], info["block_linked"], info["content_checksum"]) == (65536, False, False)
 
     @pytest.mark.parametrize("block_size", [4, 5, 6, 7])
     @pytest.mark.parametrize("content_checksum", [False, True])

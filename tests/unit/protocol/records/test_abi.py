@@ -1,0 +1,71 @@
+"""A wheel is tagged cp311-abi3: whichever Python builds its C extension, Python 3.11 must be able to run it."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import abi3info
+import pytest
+
+from protocol.records.native import native
+from tests.pythons import NAMES, version
+from tests.support.needs import needs, needs_linux
+from tests.support.node import ROOT
+from tools.build_native import SOURCE, TARGET
+
+CLEAN = {"drifting": [], "not called": []}
+
+
+def find_newest_python():
+    installed = sorted(Path.home().glob(".pyenv/versions/3.1[2-9]*/bin/python"))
+    candidates = [os.environ.get("NEWEST_PYTHON", ""), *reversed(NAMES[1:]), *map(str, reversed(installed))]
+    return next(filter(version, filter(None, candidates)), None)
+
+
+def build(python, root, library):
+    code = "import sys, pathlib, build_native as b; sys.exit(not b.build_native(*map(pathlib.Path, sys.argv[1:])))"
+    subprocess.run([python, "-B", "-c", code, root, library], cwd=ROOT / "tools", check=True)
+    return library
+
+
+def find_drift(library):
+    command = [sys.executable, "-m", "tests.unit.protocol.records.refcounts", library]
+    return json.loads(subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False).stdout)
+
+
+def find_unstable_symbols(library):
+    stable = {**abi3info.FUNCTIONS, **abi3info.DATAS}
+    allowed = {symbol.name for symbol, entry in stable.items() if entry.added.minor <= 11}
+    listed = subprocess.check_output(["nm", "-D", "--undefined-only", library], text=True).split()
+    imported = {name for name in listed if name.startswith(("Py", "_Py"))}
+    assert "PyModuleDef_Init" in imported
+    return imported - allowed
+
+
+def test_the_installed_extension_keeps_reference_counts():
+    if native is None:
+        pytest.skip("the C extension is missing")
+    assert find_drift(native.__file__) == CLEAN
+
+
+def test_built_by_the_newest_python(tmp_path):
+    needs_linux("nm reads ELF files")
+    newest = find_newest_python()
+    needs(newest is not None and shutil.which("cc") is not None, "Python 3.12 or later, and a C compiler")
+    library = build(newest, ROOT, tmp_path / TARGET.name)
+    assert find_unstable_symbols(library) == set()
+    assert find_drift(library) == CLEAN
+
+
+def test_a_dropped_reference_is_noticed(tmp_path):
+    if sys.version_info >= (3, 12):
+        pytest.skip("None is immortal")
+    needs(shutil.which("cc") is not None, "a C compiler")
+    folder = shutil.copytree((ROOT / SOURCE).parent, (tmp_path / SOURCE).parent)
+    source = folder / "_request.h"
+    source.write_text(source.read_text().replace("Py_NewRef(Py_None)", "Py_None"))
+    found = find_drift(build(sys.executable, tmp_path, tmp_path / TARGET.name))
+    assert found["drifting"] == ["read_fetch", "read_produce"]
