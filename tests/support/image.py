@@ -38,9 +38,10 @@ mount -t proc proc proc
 mount --rbind /dev dev
 mount -t tmpfs tmpfs tmp
 chmod 1777 tmp
-for folder in $SHARED; do
-    # The overlay has all folders of the root's own file system. A system's Python is in /usr, where the image writes.
-    if [ "$(stat -c %m "$folder")" != / ]; then
+for folder in "$CLONE" "$VENV" "$PYTHON_HOME"; do
+    # The overlay has all folders of the root's own file system, except those below the new /tmp. A system's Python is
+    # in /usr, where the image writes, and must not be mounted read-only.
+    if [ "$(stat -c %m "$folder")" != / ] || [ ! -d ".$folder" ]; then
         mkdir -p ".$folder"
         mount --bind -o ro "$folder" ".$folder"
     fi
@@ -61,7 +62,7 @@ def image_script(script: str, *, timeout_s: float = 280) -> str:
     needs(can_unshare, "root, and leave to make namespaces")
     done = subprocess.run(
         ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--net", "--uts", "bash", "-c", _program(script)],
-        env={"SHARED": f"{ROOT} {sys.base_prefix}"},
+        env={"CLONE": str(ROOT), "VENV": sys.prefix, "PYTHON_HOME": sys.base_prefix},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -112,12 +113,12 @@ def _last_stage() -> tuple[list[str], list[str], str, list[str]]:
             case "RUN" if "apt-get" not in rest:
                 steps.append(f"chroot . sh -c {shlex.quote(rest)}")
             case "COPY" if rest.startswith("--from"):
-                steps.append(f"mkdir -p opt/barnabas/bin && ln -s {ROOT}/.venv/bin/* opt/barnabas/bin/")
+                steps.append('mkdir -p opt/barnabas/bin && ln -s "$VENV"/bin/* opt/barnabas/bin/')
             case "COPY":
                 *sources, target = rest.split()
                 for source in sources:
                     contents = "/." if (ROOT / source).is_dir() else ""
-                    steps.append(f"mkdir -p .{target} && cp -r {ROOT / source}{contents} .{target}")
+                    steps.append(f'mkdir -p .{target} && cp -r "$CLONE"/{source}{contents} .{target}')
             case "ENV":
                 environment += [each.replace("$PATH", "/usr/sbin:/usr/bin:/sbin:/bin") for each in rest.split()]
             case "WORKDIR":
