@@ -34,6 +34,8 @@ PROPERTIES = {
     "group.max.session.timeout.ms": "60000",
     "group.max.size": "3",
     "group.consumer.max.size": "3",
+    "group.consumer.min.session.timeout.ms": "500",
+    "group.consumer.min.heartbeat.interval.ms": "100",
     "group.consumer.assignment.interval.ms": "0",
     "group.share.assignment.interval.ms": "0",
     "group.share.max.size": "3",

@@ -83,7 +83,9 @@ class GroupShard:
         """The offset behind the last record that was replayed."""
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
-        self.consumer = ConsumerGroups(self.groups, self.classic.unsettled, topics, settings, timers, new_id, counters)
+        self.consumer = ConsumerGroups(
+            self.groups, self.classic.member_epochs, topics, settings, timers, new_id, counters
+        )
         self.streams: LazyGroupManager[StreamsGroups, StreamsGroup] = LazyGroupManager(
             STREAMS_RECORD_TYPES, streams_groups
         )

@@ -62,6 +62,7 @@ class ClassicGroup:
         "is_replayed",
         "last_rebalance",
         "leader_id",
+        "member_epochs",
         "members",
         "pending_join_members",
         "pending_sync_members",
@@ -84,6 +85,9 @@ class ClassicGroup:
         self.previous_state = GroupState.DEAD
         self.current_state_timestamp_ms: int | None = now_ms
         self.generation_id = 0
+        self.member_epochs: dict[str, int] = {}
+        """From a downgrade until the next generation: the generation that each member knows, which may be older than
+        the group's. Kafka rejects it, and the member loses its partitions and its open transaction."""
         self.protocol_type: str | None = None
         self.protocol_name: str | None = None
         self.leader_id: str | None = None
@@ -166,6 +170,22 @@ class ClassicGroup:
     def has_all_members_joined(self) -> bool:
         return not self.pending_join_members and self.awaiting_join_count == len(self.members)
 
+    @property
+    def is_rebalance_due(self) -> bool:
+        """Whether the group was recorded by a downgrade that left partitions unassigned.
+
+        The record has no field for that, so it lacks its timestamp instead. Kafka records a stable group, and after a
+        failover those partitions have no consumer until the next member joins or leaves."""
+        return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
+
+    def generation_of(self, member_id: str) -> int:
+        """Returns the generation that the member has been told."""
+        return self.member_epochs.get(member_id, self.generation_id)
+
+    def check_generation(self, member_id: str, generation_id: int) -> None:
+        if generation_id != self.generation_id and generation_id != self.generation_of(member_id):
+            raise ApiError(ErrorCode.ILLEGAL_GENERATION)
+
     def is_leader(self, member_id: str) -> bool:
         return self.leader_id == member_id
 
@@ -225,7 +245,7 @@ class ClassicGroup:
             return
         if member.epoch < 0 and not member.member_id and member.group_instance_id is None:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-        self._check_generation(member)
+        self._check_identity(member)
         if self.state is GroupState.COMPLETING_REBALANCE:
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
@@ -235,12 +255,11 @@ class ClassicGroup:
         begins."""
         is_member = member.epoch >= 0 or bool(member.member_id) or member.group_instance_id is not None
         if is_member and not (member.epoch < 0 and self.is_empty):
-            self._check_generation(member)
+            self._check_identity(member)
 
-    def _check_generation(self, member: MemberIdentity) -> None:
+    def _check_identity(self, member: MemberIdentity) -> None:
         self.check_member(member.member_id, member.group_instance_id)
-        if member.epoch != self.generation_id:
-            raise ApiError(ErrorCode.ILLEGAL_GENERATION)
+        self.check_generation(member.member_id, member.epoch)
 
     def check_fetch(self, member_id: str | None, epoch: int) -> None:
         """Refuses nobody: anybody may read the offsets of a classic group."""
@@ -391,6 +410,7 @@ class ClassicGroup:
 
     def init_next_generation(self, now_ms: int) -> None:
         self.generation_id += 1
+        self.member_epochs = {}
         self.protocol_name = self.select_protocol() if self.members else None
         self.subscribed_topics = self.compute_subscribed_topics()
         self.transition_to(GroupState.COMPLETING_REBALANCE if self.members else GroupState.EMPTY, now_ms)

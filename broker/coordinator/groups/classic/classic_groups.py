@@ -38,9 +38,8 @@ class ClassicGroups:
         self.groups: dict[str, ClassicGroup] = {}
         self._settings = settings
         self._is_loaded = False
-        self.unsettled: set[str] = set()
-        """Consumer groups that are about to become classic ones, and whose members do not have what they are to have.
-        They begin with a rebalance."""
+        self.member_epochs: dict[str, dict[str, int]] = {}
+        """For each consumer group that is being downgraded: the epochs of its members."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters)
         self.membership = Membership(self.groups, all_groups, self.rebalances, settings, new_id)
 
@@ -48,16 +47,15 @@ class ClassicGroups:
 
     def replay(self, key: GroupMetadataKey, value: Message | None, timestamp_ms: int) -> None:
         if value is None:
-            self.groups.pop(key.group, None)
+            self.forget(key.group)
             return
         assert isinstance(value, GroupMetadataValue)
         was_consumer_group = self._is_loaded and key.group not in self.groups
         self._replayed(key.group).stored = value
         if was_consumer_group and value.members:
-            self._open(ClassicGroup.from_stored(key.group, value), timestamp_ms)
-            if key.group in self.unsettled:
-                # Nobody can have joined yet, so this makes no records.
-                self.rebalances.prepare(self.groups[key.group], "it was a consumer group on the move", timestamp_ms)
+            group = ClassicGroup.from_stored(key.group, value)
+            group.member_epochs = self.member_epochs.pop(key.group, {})
+            self._open(group, timestamp_ms)
 
     def replay_simple(self, group_id: str) -> None:
         """Learns that the group has an offset, and so exists."""
@@ -71,7 +69,8 @@ class ClassicGroups:
         return group
 
     def forget(self, group_id: str) -> None:
-        self.groups.pop(group_id, None)
+        if self.groups.pop(group_id, None) is not None:
+            self.rebalances.cancel_phase_timers(group_id)
 
     def hard_state(self) -> dict[str, GroupMetadataValue | None]:
         return {group.group_id: group.stored for group in self.groups.values() if group.is_replayed}
@@ -90,7 +89,10 @@ class ClassicGroups:
         self.groups[group.group_id] = group
         for member in group.members.values():
             self.rebalances.start_session(group, member)
-        if len(group.members) > self._settings.group_size_max:
+        # No member can have joined yet, so `prepare` makes no records.
+        if group.is_rebalance_due:
+            self.rebalances.prepare(group, "the last member of the consumer protocol has gone", now_ms)
+        elif len(group.members) > self._settings.group_size_max:
             self.rebalances.prepare(group, "it has more members than group.max.size allows by now", now_ms)
 
     def on_unloaded(self) -> None:

@@ -307,8 +307,7 @@ class Membership:
 
     def _check_sync(self, group: ClassicGroup, request: SyncGroupRequest) -> None:
         group.check_member(request.member_id, request.group_instance_id)
-        if request.generation_id != group.generation_id:
-            raise ApiError(ErrorCode.ILLEGAL_GENERATION)
+        group.check_generation(request.member_id, request.generation_id)
         if _differ(request.protocol_type, group.protocol_type) or _differ(request.protocol_name, group.protocol_name):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
@@ -348,8 +347,7 @@ class Membership:
         if group is None:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
         group.check_member(request.member_id, request.group_instance_id)
-        if request.generation_id != group.generation_id:
-            raise ApiError(ErrorCode.ILLEGAL_GENERATION)
+        group.check_generation(request.member_id, request.generation_id)
         self._rebalances.start_session(group, group.members[request.member_id])
         is_rebalancing = group.state is GroupState.PREPARING_REBALANCE
         error = ErrorCode.REBALANCE_IN_PROGRESS if is_rebalancing else ErrorCode.NONE

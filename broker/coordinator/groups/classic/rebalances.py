@@ -95,6 +95,11 @@ class ClassicRebalancer:
             return self._complete_join(group, now_ms)
         return NOTHING
 
+    def cancel_phase_timers(self, group_id: str) -> None:
+        """Otherwise the timers of an upgraded group would end a phase of the group that a downgrade creates."""
+        self._timers.cancel(_join_key(group_id))
+        self._timers.cancel(_sync_key(group_id))
+
     # ---- join phase
 
     def prepare_or_complete_join(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:

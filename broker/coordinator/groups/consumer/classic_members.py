@@ -18,7 +18,7 @@ from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TY
 from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
-from broker.coordinator.groups.consumer.migration import assignment_for, read_subscription, reported_by
+from broker.coordinator.groups.consumer.migration import assignment_for, may_downgrade, read_subscription, reported_by
 from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.consumer.sessions import ConsumerSessions
 from broker.coordinator.groups.modern.members import MemberState
@@ -111,13 +111,13 @@ class ClassicMembers:
             ),
         )
         reported = reported_by(subscription, self._topics)
-        member = self._rebalances.go_on(group, MemberUpdate(before, after, present), reported, now_ms, new)
-        response = JoinGroupResponse(
-            member_id=member_id,
-            generation_id=member.epoch,
-            protocol_type=CONSUMER_PROTOCOL_TYPE,
-            protocol_name=request.protocols[0].name,
-        )
+        change = MemberUpdate(before, after, present)
+        if present is not None and present.instance_id is not None:
+            others = [each for each in group.members.values() if each is not present]
+            if may_downgrade([*others, after], self._settings):
+                return self._downgrade(group, change, others, reply, now_ms)
+        member = self._rebalances.go_on(group, change, reported, now_ms, new)
+        response = _join_response(member)
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
             if error:
@@ -125,10 +125,33 @@ class ClassicMembers:
                 return
             self._sessions.prolong(group.group_id, member)
             self._sessions.await_sync(group.group_id, member)
-            self._sessions.downgrade_if_due(group.group_id)
             reply(response)
 
         return CoordinatorResult(None, new, saw=(group.group_id,), on_done=on_done)
+
+    def _downgrade(
+        self, group: ConsumerGroup, change: MemberUpdate, others: list[ConsumerMember], reply: JoinReply, now_ms: int
+    ) -> CoordinatorResult[None]:
+        """The last member of the consumer protocol was static, and is back with the classic protocol. If all members
+        have their target assignment, the group needs no rebalance."""
+        assert change.present is not None
+        is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
+            each.is_reconciled_to(group.epoch) for each in others
+        )
+        member = replace(change.after, epoch=group.epoch, revoking={})
+        if is_stable:
+            target = group.target.get(change.present.member_id, NOTHING_ASSIGNED)
+            member = replace(member, assigned={each: dict.fromkeys(target[each], group.epoch) for each in target})
+        outcome = self._sessions.downgrade(group, [*others, member], None, now_ms, must_rebalance=not is_stable)
+        finish = outcome.on_done
+
+        def on_done(error: ErrorCode, now_ms: int) -> None:
+            assert finish is not None
+            finish(error, now_ms)
+            reply(JoinGroupResponse(error_code=append_error(error)) if error else _join_response(member))
+
+        outcome.on_done = on_done
+        return outcome
 
     def _member(
         self, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, new: list[CoordinatorRecord]
@@ -193,8 +216,9 @@ class ClassicMembers:
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
         """Whether there is something new, and no member of the new protocol whose heartbeat would see to it. Kafka
         leaves such partitions to nobody until somebody joins."""
-        if group.classic_count < len(group.members):
-            return False
+        return group.classic_count == len(group.members) and self._is_assignment_stale(group)
+
+    def _is_assignment_stale(self, group: ConsumerGroup) -> bool:
         is_old = group.epoch > group.assignment_epoch
         return is_old or group.hash_of(group.topics, self._topics) != group.metadata_hash
 
@@ -231,7 +255,16 @@ class ClassicMembers:
             )
         if not leaving:
             return CoordinatorResult(response, saw=(group.group_id,))
-        return self._sessions.remove(group, leaving.values(), response)
+        return self._sessions.remove(group, leaving.values(), response, now_ms)
+
+
+def _join_response(member: ConsumerMember) -> JoinGroupResponse:
+    return JoinGroupResponse(
+        member_id=member.member_id,
+        generation_id=member.epoch,
+        protocol_type=CONSUMER_PROTOCOL_TYPE,
+        protocol_name=member.classic_protocol_names[0],
+    )
 
 
 def _is_rebalancing(group: ConsumerGroup, member: ConsumerMember) -> bool:

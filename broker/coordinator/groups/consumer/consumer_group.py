@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from broker.coordinator.groups.consumer.members import ConsumerMember
-from broker.coordinator.groups.consumer.records import group_tombstones, replacement
+from broker.coordinator.groups.consumer.records import RECORDS, group_tombstones
 from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
@@ -180,7 +180,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         that go to `new`."""
         logger.info("group %s: static member %s is back as %s", self.group_id, member.instance_id, member_id)
         back = replace(member, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
-        new += replacement(self.group_id, member.member_id, back, self.target.get(member.member_id))
+        new += RECORDS.replacement_records(self.group_id, member.member_id, back, self.target.get(member.member_id, {}))
         return back
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:

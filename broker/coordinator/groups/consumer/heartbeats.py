@@ -62,7 +62,7 @@ class ConsumerHeartbeats:
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden, now_ms: int
     ) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
         if request.member_epoch < JOINING_EPOCH:
-            return self._leave(request)
+            return self._leave(request, now_ms)
         new: list[CoordinatorRecord] = []
         group = self._group(request, new)
         group.check_room(request.member_id, request.instance_id, self._settings.consumer_group_size_max)
@@ -161,7 +161,9 @@ class ConsumerHeartbeats:
 
     # ---- leaving
 
-    def _leave(self, request: ConsumerGroupHeartbeatRequest) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
+    def _leave(
+        self, request: ConsumerGroupHeartbeatRequest, now_ms: int
+    ) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
         group = self._groups.get(request.group_id)
         if group is None:
             raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} is not a consumer group.")
@@ -169,7 +171,7 @@ class ConsumerHeartbeats:
         response = ConsumerGroupHeartbeatResponse(member_id=request.member_id, member_epoch=request.member_epoch)
         logger.info("group %s: member %s leaves", group.group_id, member.member_id)
         if request.member_epoch == LEAVING_EPOCH or request.instance_id is None:
-            return self._sessions.remove(group, [member], response)
+            return self._sessions.remove(group, [member], response, now_ms)
         away = replace(
             member,
             epoch=STATIC_LEAVING_EPOCH,

@@ -26,7 +26,6 @@ class ClassicMemberMetadata(NamedTuple):
 
 
 class ConsumerMember(ModernMember, frozen=True, kw_only=True):
-    rebalance_timeout_ms: int = -1
     pattern: str = ""
     """The regular expression that it subscribes to, or nothing."""
     assignor: str | None = None

@@ -10,7 +10,7 @@ allows them. Counterparts: fromClassicGroup of ConsumerGroup, fromConsumerGroup 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.classic.members import ClassicMember
@@ -19,7 +19,7 @@ from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TY
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
-from broker.coordinator.groups.modern.assignments import Partitions
+from broker.coordinator.groups.modern.assignments import Partitions, union
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
@@ -58,20 +58,18 @@ def upgraded(
         except DecodeError as error:
             raise _cannot_upgrade(group, f"{member.member_id} has sent what no consumer sends: {error}") from error
         result.target[member.member_id] = assigned
+        epoch = group.generation_of(member.member_id)
         result.put(
             ConsumerMember(
                 member_id=member.member_id,
-                epoch=group.generation_id,
-                previous_epoch=group.generation_id,
+                epoch=epoch,
+                previous_epoch=epoch,
                 instance_id=member.group_instance_id,
                 rack_id=subscription.rack_id or None,
                 client_id=member.client_id,
                 client_host=member.client_host,
                 topics=frozenset(subscription.topics),
-                assigned={
-                    topic_id: dict.fromkeys(partitions, group.generation_id)
-                    for topic_id, partitions in assigned.items()
-                },
+                assigned={topic_id: dict.fromkeys(partitions, epoch) for topic_id, partitions in assigned.items()},
                 rebalance_timeout_ms=member.rebalance_timeout_ms,
                 classic=ClassicMemberMetadata(member.session_timeout_ms, member.protocols),
             )
@@ -112,7 +110,7 @@ def records_of(group: ConsumerGroup) -> list[CoordinatorRecord]:
         *(records.member_record(group_id, member) for member in members),
         records.epoch_record(group_id, group.epoch, group.metadata_hash),
         *(records.target_record(group_id, member_id, partitions) for member_id, partitions in group.target.items()),
-        records.assignment_epoch_record(group_id, group.assignment_epoch, group.assigned_ms),
+        records.RECORDS.assignment_epoch_record(group_id, group.assignment_epoch, group.assigned_ms),
         *(records.current_record(group_id, member) for member in members),
     ]
 
@@ -120,16 +118,25 @@ def records_of(group: ConsumerGroup) -> list[CoordinatorRecord]:
 # ---- from consumer to classic
 
 
-def may_downgrade(group: ConsumerGroup, settings: GroupSettings) -> bool:
-    is_classic = bool(group.members) and group.classic_count == len(group.members)
-    return is_classic and settings.may_downgrade and len(group.members) <= settings.group_size_max
+def may_downgrade(members: Collection[ConsumerMember], settings: GroupSettings) -> bool:
+    """Whether a group with these members becomes a classic group."""
+    is_classic = all(member.classic is not None for member in members)
+    return is_classic and settings.may_downgrade and 0 < len(members) <= settings.group_size_max
 
 
-def downgraded(group: ConsumerGroup, topics: TopicMetadataCache, version: int, now_ms: int) -> list[CoordinatorRecord]:
-    """Returns the records that make a classic group of a consumer group whose members all use the classic protocol."""
-    classic = ClassicGroup(group.group_id, now_ms)
-    classic.generation_id = group.epoch
-    for member in group.members.values():
+def downgrade_records(
+    group: ConsumerGroup,
+    members: Collection[ConsumerMember],
+    topics: TopicMetadataCache,
+    version: int,
+    stable_ms: int | None,
+) -> list[CoordinatorRecord]:
+    """Returns the records that replace a consumer group with a classic group of these members.
+
+    Without `stable_ms` the record says that a rebalance is due; see `ClassicGroup.is_rebalance_due`."""
+    classic = ClassicGroup(group.group_id, 0)
+    classic.generation_id, classic.current_state_timestamp_ms = group.epoch, stable_ms
+    for member in members:
         assert member.classic is not None
         classic.add(
             ClassicMember(
@@ -145,11 +152,15 @@ def downgraded(group: ConsumerGroup, topics: TopicMetadataCache, version: int, n
             None,
         )
     classic.protocol_name = classic.select_protocol()
-    assignments = {
-        member.member_id: assignment_for(member, group.target.get(member.member_id, NOTHING_ASSIGNED), topics)
-        for member in group.members.values()
-    }
+    # Kafka records the target assignment. After another upgrade, an unrevoked partition would then have two owners.
+    assignments = {member.member_id: assignment_for(member, _owned_by(member), topics) for member in members}
     return [*group.tombstones(), group_metadata_record(classic, assignments, version)]
+
+
+def _owned_by(member: ConsumerMember) -> Partitions:
+    return union(
+        {topic_id: frozenset(each[topic_id]) for topic_id in each} for each in (member.assigned, member.revoking)
+    )
 
 
 # ---- what classic consumers tell one another

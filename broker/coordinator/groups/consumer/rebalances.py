@@ -7,7 +7,6 @@ the consumer half of GroupMetadataManager.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -22,8 +21,6 @@ from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
-
-logger = logging.getLogger(__name__)
 
 
 class MemberUpdate(NamedTuple):
@@ -118,17 +115,7 @@ class ConsumerRebalancer:
         name = group.preferred_assignor_after(present, member, self.default_assignor)
         assignor = self.assignors.get(name) or self.assignors[self.default_assignor]
         assigned = target_assignment(group, member, assignor, self._topics)
-        changed = {member_id: each for member_id, each in assigned.items() if group.target.get(member_id) != each}
-        new += [records.target_record(group.group_id, member_id, each) for member_id, each in changed.items()]
-        new.append(records.assignment_epoch_record(group.group_id, epoch, now_ms))
-        logger.info(
-            "group %s: epoch %d has %d members, and %d of them a new assignment by %s",
-            group.group_id,
-            epoch,
-            len(assigned),
-            len(changed),
-            assignor.name,
-        )
+        new += records.RECORDS.target_records(group, assigned, epoch, now_ms, assignor.name)
         return TargetAssignment(epoch, assigned[member.member_id])
 
 

@@ -12,8 +12,9 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
-from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions, listed_as
+from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions, listed_as, partitions_of
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH, MemberState
+from broker.coordinator.groups.modern.records import GroupRecords
 from protocol.coordinator.group import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,
@@ -47,11 +48,6 @@ def epoch_record(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRe
         ConsumerGroupMetadataKey(group_id=group_id),
         ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=metadata_hash),
     )
-
-
-def assignment_epoch_record(group_id: str, epoch: int, now_ms: int) -> CoordinatorRecord:
-    value = ConsumerGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=now_ms)
-    return _record(ConsumerGroupTargetAssignmentMetadataKey(group_id=group_id), value)
 
 
 def pattern_record(
@@ -129,26 +125,6 @@ def current_record(group_id: str, member: ConsumerMember) -> CoordinatorRecord:
     return _record(ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member.member_id), value)
 
 
-def member_tombstones(group_id: str, member_id: str) -> list[CoordinatorRecord]:
-    return [
-        _record(ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)),
-        _record(ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)),
-        _record(ConsumerGroupMemberMetadataKey(group_id=group_id, member_id=member_id)),
-    ]
-
-
-def replacement(
-    group_id: str, old_id: str, member: ConsumerMember, target: Partitions | None
-) -> list[CoordinatorRecord]:
-    """Records that give a static member another id. It keeps what it is to have."""
-    return [
-        *member_tombstones(group_id, old_id),
-        member_record(group_id, member),
-        target_record(group_id, member.member_id, target or {}),
-        current_record(group_id, member),
-    ]
-
-
 def _with_epochs(owned: OwnedPartitions) -> list[ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions]:
     listed = []
     for topic_id in sorted(owned):
@@ -209,3 +185,20 @@ def _owned(listed: Iterable[Any], member_epoch: int) -> OwnedPartitions:
             epochs = [max(member_epoch, 0)] * len(each.partitions)
         owned[each.topic_id] = dict(zip(each.partitions, epochs, strict=True))
     return owned
+
+
+RECORDS: Final[GroupRecords[ConsumerMember, Partitions]] = GroupRecords(
+    epoch_key=ConsumerGroupMetadataKey,
+    member_key=ConsumerGroupMemberMetadataKey,
+    current_key=ConsumerGroupCurrentMemberAssignmentKey,
+    target_key=ConsumerGroupTargetAssignmentMemberKey,
+    assignment_epoch_key=ConsumerGroupTargetAssignmentMetadataKey,
+    assignment_epoch_value=ConsumerGroupTargetAssignmentMetadataValue,
+    member_class=ConsumerMember,
+    member_record=member_record,
+    current_record=current_record,
+    target_record=target_record,
+    with_metadata=with_metadata,
+    with_assignment=with_assignment,
+    read_target=lambda value: partitions_of(value.topic_partitions),
+)

@@ -44,6 +44,7 @@ class MemberWithEpoch(msgspec.Struct, frozen=True, kw_only=True):
     rack_id: str | None = None
     client_id: str = ""
     client_host: str = ""
+    rebalance_timeout_ms: int = -1
 
     def is_reconciled_to(self, assignment_epoch: int) -> bool:
         return self.state is MemberState.STABLE and self.epoch == assignment_epoch

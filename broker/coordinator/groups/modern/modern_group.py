@@ -52,6 +52,13 @@ class GroupWithEpochs(Generic[E, T]):
         """When the epoch has begun, and why. It is soft state, for people who ask."""
         self._last_hash: tuple[TopicsImage, frozenset[str], int] | None = None
 
+    def put(self, member: E) -> None:
+        """Adds a member, or replaces it with its next state."""
+        raise NotImplementedError
+
+    def remove(self, member_id: str) -> None:
+        raise NotImplementedError
+
     def replay_epoch(self, value: Any, timestamp_ms: int) -> None:
         self.epoch, self.metadata_hash, self.recorded_ms = value.epoch, value.metadata_hash, timestamp_ms
 

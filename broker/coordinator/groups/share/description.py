@@ -2,41 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
 from broker.coordinator.groups.modern.assignments import listed_as
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.share import assignor
 from broker.coordinator.groups.share.members import ShareMember
-from broker.coordinator.groups.share.share_groups import ShareGroups
-from broker.coordinator.runtime.shard import CoordinatorResult
-from protocol.errors import ApiError, ErrorCode
+from broker.coordinator.groups.share.share_group import ShareGroup
 from protocol.messages.share_group_describe import ShareGroupDescribeResponse
 
 DescribedGroup = ShareGroupDescribeResponse.DescribedGroup
 
 
-def describe(groups: ShareGroups, group_ids: Iterable[str]) -> CoordinatorResult[list[DescribedGroup]]:
-    described = [_described(groups, group_id) for group_id in group_ids]
-    return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
-
-
-def _described(groups: ShareGroups, group_id: str) -> DescribedGroup:
-    if not group_id:
-        return DescribedGroup(error_code=ErrorCode.INVALID_GROUP_ID)
-    try:
-        group = groups.group(group_id)
-    except ApiError as error:
-        return DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message)
+def describe_group(group: ShareGroup, topics: TopicMetadataCache) -> DescribedGroup:
     return DescribedGroup(
-        group_id=group_id,
+        group_id=group.group_id,
         group_state=group.state_name,
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         assignor_name=assignor.NAME,
-        members=[_described_member(member, groups.topics) for member in group.members.values()],
+        members=[_described_member(member, topics) for member in group.members.values()],
     )
 
 

@@ -17,7 +17,7 @@ from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOC
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.share import records
-from broker.coordinator.groups.share.assignor import Subscriber, assign
+from broker.coordinator.groups.share.assignor import NAME, Subscriber, assign
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -50,7 +50,7 @@ def heartbeat(
         member = group.member(request.member_id)
         logger.info("group %s: member %s leaves", group.group_id, member.member_id)
         response = ShareGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVING_EPOCH)
-        return groups.remove(group, member, HeartbeatResult(response))
+        return groups.sessions.remove(group, [member], HeartbeatResult(response), now_ms)
     # A member of a deleted group gets UNKNOWN_MEMBER_ID and joins again. Kafka's GROUP_ID_NOT_FOUND would end it.
     return _Heartbeat(groups, groups.group(request.group_id, may_create=True), now_ms).answer(client, request)
 
@@ -78,7 +78,7 @@ class _Heartbeat:
         topics = group.topics_after(member.member_id, member.topics)
         epoch = self._next_epoch(before, member, topics)
         member = self._reconciled(member, epoch)
-        self._groups.prolong(group.group_id, member.member_id)
+        self._groups.sessions.prolong(group.group_id, member)
         is_lacking = lacks_state(group.tracked, topics, self._groups.topics.image)
         response = ShareGroupHeartbeatResponse(
             member_id=member.member_id,
@@ -158,16 +158,7 @@ class _Heartbeat:
             for member in members
         ]
         assigned = assign(subscribers, group.tracked.initialized)
-        changed = {member_id: each for member_id, each in assigned.items() if group.target.get(member_id) != each}
-        self._new += [records.target_record(group.group_id, member_id, each) for member_id, each in changed.items()]
-        self._new.append(records.assignment_epoch_record(group.group_id, epoch, self._now_ms))
-        logger.info(
-            "group %s: epoch %d has %d members, and %d of them a new assignment",
-            group.group_id,
-            epoch,
-            len(assigned),
-            len(changed),
-        )
+        self._new += records.RECORDS.target_records(group, assigned, epoch, self._now_ms, NAME)
         return assigned[updated.member_id]
 
     def _interval_ms(self, member: ShareMember, epoch: int, is_lacking: bool) -> int:

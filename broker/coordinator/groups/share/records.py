@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.modern.assignments import Partitions, listed_as, partitions_of
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH
+from broker.coordinator.groups.modern.records import GroupRecords
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from broker.metadata.image import TopicsImage
@@ -36,11 +37,6 @@ RECORD_TYPES: Final = frozenset(range(10, 16))
 def epoch_record(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRecord:
     value = ShareGroupMetadataValue(epoch=epoch, metadata_hash=metadata_hash)
     return CoordinatorRecord(ShareGroupMetadataKey(group_id=group_id), value, 0)
-
-
-def assignment_epoch_record(group_id: str, epoch: int, now_ms: int) -> CoordinatorRecord:
-    value = ShareGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=now_ms)
-    return CoordinatorRecord(ShareGroupTargetAssignmentMetadataKey(group_id=group_id), value, 0)
 
 
 def tracked_record(group_id: str, tracked: StatePartitionMetadata, image: TopicsImage) -> CoordinatorRecord:
@@ -123,6 +119,18 @@ def with_assignment(member: ShareMember, value: ShareGroupCurrentMemberAssignmen
     return replace(member, epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, assigned=assigned)
 
 
-def member_tombstones(group_id: str, member_id: str) -> list[CoordinatorRecord]:
-    kinds = ShareGroupCurrentMemberAssignmentKey, ShareGroupTargetAssignmentMemberKey, ShareGroupMemberMetadataKey
-    return [CoordinatorRecord(kind(group_id=group_id, member_id=member_id), None, 0) for kind in kinds]
+RECORDS: Final[GroupRecords[ShareMember, Partitions]] = GroupRecords(
+    epoch_key=ShareGroupMetadataKey,
+    member_key=ShareGroupMemberMetadataKey,
+    current_key=ShareGroupCurrentMemberAssignmentKey,
+    target_key=ShareGroupTargetAssignmentMemberKey,
+    assignment_epoch_key=ShareGroupTargetAssignmentMetadataKey,
+    assignment_epoch_value=ShareGroupTargetAssignmentMetadataValue,
+    member_class=ShareMember,
+    member_record=member_record,
+    current_record=current_record,
+    target_record=target_record,
+    with_metadata=with_metadata,
+    with_assignment=with_assignment,
+    read_target=lambda value: partitions_of(value.topic_partitions),
+)

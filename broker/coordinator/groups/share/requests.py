@@ -18,7 +18,7 @@ from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
 from broker.coordinator.groups.share import state_changes
-from broker.coordinator.groups.share.description import DescribedGroup, describe
+from broker.coordinator.groups.share.description import DescribedGroup
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
 from broker.coordinator.groups.share.state_changes import Calls
 from broker.coordinator.runtime.results import Answer, mapped
@@ -74,7 +74,7 @@ class ShareRequests:
         return self._shards.perform_by_partition(
             group_ids,
             "share-group-describe",
-            lambda shard, ids: describe(shard.share, ids),
+            lambda shard, ids: shard.share.describe(ids),
             lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
         )
 

@@ -2,38 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any, Final, TypeVar
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, Final
 
 from broker.coordinator.groups.counters import GroupCounters
-from broker.coordinator.groups.group import Groups
-from broker.coordinator.groups.modern.assignments import partitions_of
-from broker.coordinator.groups.modern.deadlines import SESSION, MemberDeadlines
+from broker.coordinator.groups.group import Groups, GroupType
+from broker.coordinator.groups.modern.modern_groups import ModernGroups
+from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.share import records
+from broker.coordinator.groups.share.description import DescribedGroup, describe_group
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_group import ShareGroup
-from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
+from broker.coordinator.runtime.shard import ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
-from protocol.coordinator.share_group import (
-    ShareGroupCurrentMemberAssignmentKey,
-    ShareGroupMemberMetadataKey,
-    ShareGroupMetadataKey,
-    ShareGroupStatePartitionMetadataKey,
-    ShareGroupTargetAssignmentMemberKey,
-    ShareGroupTargetAssignmentMetadataKey,
-)
-from protocol.errors import ApiError, ErrorCode
-
-T = TypeVar("T")
+from protocol.errors import ErrorCode
 
 RETRY_MS: Final = 500
 
 
-class ShareGroups:
+class ShareSessions(MemberSessions[ShareGroup, ShareMember]):
+    kind = "share"
+    records = records.RECORDS
+
+    def _session_timeout_ms(self, group_id: str, member: ShareMember) -> int:
+        return self._settings.share_timings(group_id).session_timeout_ms
+
+    def _next_epoch_records(self, group: ShareGroup, leaving: Collection[ShareMember]) -> list[CoordinatorRecord]:
+        (member,) = leaving
+        metadata_hash = group.hash_of(group.topics_after(member.member_id, frozenset()), self._topics)
+        return [records.epoch_record(group.group_id, group.epoch + 1, metadata_hash)]
+
+
+class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     record_types = decoded_record_types = records.RECORD_TYPES
+    kind = GroupType.SHARE
+    records = records.RECORDS
+    description_class = DescribedGroup
 
     def __init__(
         self,
@@ -43,91 +50,26 @@ class ShareGroups:
         timers: ShardTimers,
         counters: GroupCounters,
     ) -> None:
-        """`all_groups` has those of other kinds as well."""
-        self.groups: dict[str, ShareGroup] = {}
+        super().__init__(all_groups)
         self.topics = topics
         self.settings = settings
         self.counters = counters
-        self._all_groups = all_groups
+        self.sessions = ShareSessions(self.groups, topics, settings, timers)
         self._timers = timers
         self._sweeps_count = 0
-        self._deadlines = MemberDeadlines("share", self.groups, timers, self._expire)
 
-    def group(self, group_id: str, *, may_create: bool = False) -> ShareGroup:
-        """Returns a share group. A new one belongs to the shard only once it has a record."""
-        if group_id in self.groups:
-            return self.groups[group_id]
-        if self._all_groups.get(group_id) is not None:
-            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a share group.")
-        if not may_create:
-            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
+    def _new_group(self, group_id: str) -> ShareGroup:
         return ShareGroup(group_id)
 
-    # ---- the log
+    def _replay_other(self, group: ShareGroup, key: Any, value: Any) -> None:
+        group.tracked = records.tracked_of(value)
 
-    def replay(self, key: Any, value: Any, timestamp_ms: int) -> None:
-        group = self.groups.get(key.group_id)
-        if group is None:
-            if value is None:
-                return
-            group = self.groups[key.group_id] = ShareGroup(key.group_id)
-        match key:
-            case ShareGroupMetadataKey() if value is None:
-                del self.groups[group.group_id]
-            case ShareGroupMetadataKey():
-                group.replay_epoch(value, timestamp_ms)
-            case ShareGroupMemberMetadataKey() if value is None:
-                group.remove(key.member_id)
-            case ShareGroupMemberMetadataKey():
-                group.put(records.with_metadata(_member(group, key.member_id), value))
-            case ShareGroupCurrentMemberAssignmentKey() if value is not None or key.member_id in group.members:
-                group.put(records.with_assignment(_member(group, key.member_id), value))
-            case ShareGroupTargetAssignmentMemberKey():
-                group.replay_target(key.member_id, None if value is None else partitions_of(value.topic_partitions))
-            case ShareGroupTargetAssignmentMetadataKey():
-                group.replay_assignment_epoch(value)
-            case ShareGroupStatePartitionMetadataKey():
-                group.tracked = records.tracked_of(value)
-
-    def forget(self, group_id: str) -> None:
-        self.groups.pop(group_id, None)
-
-    def hard_state(self) -> dict[str, object]:
-        return {group.group_id: group.hard_state() for group in self.groups.values()}
+    def _describe_group(self, group: ShareGroup) -> DescribedGroup:
+        return describe_group(group, self.topics)
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
-        for group in list(self.groups.values()):
-            for member_id in list(group.members):
-                self.prolong(group.group_id, member_id)
-                yield
+        yield from super().finish_loading(now_ms)
         self.drop_deleted_topics()
-
-    # ---- sessions
-
-    def prolong(self, group_id: str, member_id: str) -> None:
-        self._deadlines.prolong(group_id, member_id, self.settings.share_timings(group_id).session_timeout_ms)
-
-    def _expire(self, group: ShareGroup, member_id: str, reason: str) -> CoordinatorResult[None]:
-        return self.remove(group, group.members[member_id], None, reason)
-
-    def remove(
-        self, group: ShareGroup, member: ShareMember, reply: T, reason: str = "has left"
-    ) -> CoordinatorResult[T]:
-        """Removes a member, which begins the next epoch. If that cannot be recorded, its session begins anew."""
-        group_id, member_id, epoch = group.group_id, member.member_id, group.epoch + 1
-        metadata_hash = group.hash_of(group.topics_after(member_id, frozenset()), self.topics)
-        new = [*records.member_tombstones(group_id, member_id), records.epoch_record(group_id, epoch, metadata_hash)]
-        if len(group.members) == 1:
-            new.append(records.assignment_epoch_record(group_id, epoch, 0))
-        self._deadlines.cancel(group_id, member_id, SESSION)
-
-        def on_done(error: ErrorCode, now_ms: int) -> None:
-            if not error:
-                group.last_rebalance = now_ms, f"{member.client_id} {reason}"
-            elif member_id in group.members:
-                self.prolong(group_id, member_id)
-
-        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
 
     # ---- deleted topics
 
@@ -150,8 +92,3 @@ class ShareGroups:
             self._timers.schedule(
                 key, delay_ms, Sweep(self._timers, key, iter(list(self.groups)), records_for, on_end).go_on
             )
-
-
-def _member(group: ShareGroup, member_id: str) -> ShareMember:
-    """After compaction a member's two records may come in either order."""
-    return group.members.get(member_id) or ShareMember(member_id=member_id)

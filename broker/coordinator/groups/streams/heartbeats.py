@@ -78,7 +78,7 @@ class StreamsHeartbeats:
         new: list[CoordinatorRecord] = []
         group = self._group(request, new)
         if request.member_epoch < JOINING_EPOCH:
-            return self._leave(group, request)
+            return self._leave(group, request, now_ms)
         reported = reports.reported_tasks(request)
         known_as, before = self._member(group, request, reported, new)
         at = self._rebalances.situation(group, _topology(group, request, new), now_ms)
@@ -136,7 +136,9 @@ class StreamsHeartbeats:
             raise ApiError(ErrorCode.INVALID_REQUEST, f"Another member has the id {member_id}.")
         logger.info("group %s: static member %s is back as %s", group.group_id, instance_id, member_id)
         back = replace(away, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
-        new += records.replacement(group.group_id, away.member_id, back, group.target.get(away.member_id, NO_TASKS))
+        new += records.RECORDS.replacement_records(
+            group.group_id, away.member_id, back, group.target.get(away.member_id, NO_TASKS)
+        )
         return away.member_id, back
 
     def _go_on(
@@ -190,14 +192,14 @@ class StreamsHeartbeats:
 
     # ---- leaving
 
-    def _leave(self, group: StreamsGroup, request: Request) -> CoordinatorResult[HeartbeatResult]:
+    def _leave(self, group: StreamsGroup, request: Request, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
         if request.shutdown_application and not group.is_empty:
             _shut_down(group, request.member_id)  # The member may have been removed already, after its failure.
         member = group.checked_member(request.member_id, request.instance_id)
         heard = HeartbeatResult(Response(member_id=request.member_id, member_epoch=request.member_epoch))
         logger.info("group %s: member %s leaves", group.group_id, member.member_id)
         if request.member_epoch != STATIC_LEAVING_EPOCH:
-            return self._sessions.remove(group, member, heard)
+            return self._sessions.remove(group, [member], heard, now_ms)
         since = dict.fromkeys(member.assigned.active, JOINING_EPOCH)
         away = replace(member, epoch=STATIC_LEAVING_EPOCH, revoking=NO_TASKS, active_since=since)
         return CoordinatorResult(heard, [records.current_record(group.group_id, away)], saw=(group.group_id,))

@@ -19,7 +19,6 @@ class Endpoint(NamedTuple):
 
 class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
     previous_epoch: int = JOINING_EPOCH
-    rebalance_timeout_ms: int = -1
     topology_epoch: int = -1
     process_id: str = ""
     endpoint: Endpoint | None = None

@@ -121,16 +121,7 @@ class StreamsRebalancer:
         else:
             logger.info("group %s is not ready: %s", group.group_id, at.layout.problem.detail)
             target = {member.member_id: NO_TASKS for member in members}
-        changed = {member_id: tasks for member_id, tasks in target.items() if group.target.get(member_id) != tasks}
-        new += [records.target_record(group.group_id, member_id, tasks) for member_id, tasks in changed.items()]
-        new.append(records.assignment_epoch_record(group.group_id, epoch, at.now_ms))
-        logger.info(
-            "group %s: epoch %d has %d members, and %d of them new tasks",
-            group.group_id,
-            epoch,
-            len(target),
-            len(changed),
-        )
+        new += records.RECORDS.target_records(group, target, epoch, at.now_ms, sticky.NAME)
         return target
 
 

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH, MemberState
+from broker.coordinator.groups.modern.records import GroupRecords
 from broker.coordinator.groups.streams.members import Endpoint, StreamsMember
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Task, Tasks
 from protocol.coordinator.serde import CoordinatorRecord
@@ -53,11 +54,6 @@ def epoch_record(group_id: str, value: StreamsGroupMetadataValue) -> Coordinator
 
 def topology_record(group_id: str, value: StreamsGroupTopologyValue) -> CoordinatorRecord:
     return _record(StreamsGroupTopologyKey(group_id=group_id), value)
-
-
-def assignment_epoch_record(group_id: str, epoch: int, now_ms: int) -> CoordinatorRecord:
-    value = StreamsGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=now_ms)
-    return _record(StreamsGroupTargetAssignmentMetadataKey(group_id=group_id), value)
 
 
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
@@ -110,21 +106,6 @@ def current_record(group_id: str, member: StreamsMember) -> CoordinatorRecord:
     return _record(StreamsGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member.member_id), value)
 
 
-def member_tombstones(group_id: str, member_id: str) -> list[CoordinatorRecord]:
-    keys = StreamsGroupCurrentMemberAssignmentKey, StreamsGroupTargetAssignmentMemberKey, StreamsGroupMemberMetadataKey
-    return [_record(key(group_id=group_id, member_id=member_id)) for key in keys]
-
-
-def replacement(group_id: str, old_id: str, member: StreamsMember, target: Tasks) -> list[CoordinatorRecord]:
-    """Records that give a static member another id. It keeps its tasks."""
-    return [
-        *member_tombstones(group_id, old_id),
-        member_record(group_id, member),
-        target_record(group_id, member.member_id, target),
-        current_record(group_id, member),
-    ]
-
-
 # ---- back
 
 
@@ -175,3 +156,20 @@ def _epochs(
             epochs = [max(member_epoch, 0)] * len(each.partitions)
         since.update(zip(((each.subtopology_id, number) for number in each.partitions), epochs, strict=True))
     return since
+
+
+RECORDS: Final[GroupRecords[StreamsMember, Tasks]] = GroupRecords(
+    epoch_key=StreamsGroupMetadataKey,
+    member_key=StreamsGroupMemberMetadataKey,
+    current_key=StreamsGroupCurrentMemberAssignmentKey,
+    target_key=StreamsGroupTargetAssignmentMemberKey,
+    assignment_epoch_key=StreamsGroupTargetAssignmentMetadataKey,
+    assignment_epoch_value=StreamsGroupTargetAssignmentMetadataValue,
+    member_class=StreamsMember,
+    member_record=member_record,
+    current_record=current_record,
+    target_record=target_record,
+    with_metadata=with_metadata,
+    with_assignment=with_assignment,
+    read_target=lambda value: Tasks.of(value.active_tasks, value.standby_tasks, value.warmup_tasks),
+)

@@ -49,6 +49,10 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
 
     # ---- records
 
+    def replay_epoch(self, value: StreamsGroupMetadataValue, timestamp_ms: int) -> None:
+        super().replay_epoch(value, timestamp_ms)
+        self.metadata = value
+
     def put(self, member: StreamsMember) -> None:
         """Takes a member in, or its next state."""
         before = self.members.get(member.member_id)

@@ -10,7 +10,7 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
-from tests.unit.broker.coordinator.groups.bench import GROUP, T0, Bench, now, started
+from tests.unit.broker.coordinator.groups.bench import GROUP, REBALANCE_MS, T0, Bench, now, started
 from tests.unit.broker.coordinator.groups.consumer.classic_consumer import ClassicConsumer
 from tests.unit.broker.coordinator.groups.consumer.member import Member, described
 
@@ -189,3 +189,61 @@ async def test_a_classic_member_that_does_not_do_its_part_is_removed(has_joined:
         bench.heartbeat(old.member_id, generation_id)
         bench.time.pass_ms(1_000)
     assert [each.member_id for each in described(bench).members] == ["a"]
+
+
+async def mixed_group(consumers_count: int) -> tuple[Bench, ClassicConsumer, list[Member]]:
+    bench = await started()
+    old = ClassicConsumer(bench, "t", "u", is_cooperative=True)
+    members = [Member(bench, f"m{number}", "t", "u") for number in range(consumers_count)]
+    go_on(bench, [*members, old])
+    return bench, old, members
+
+
+@pytest.mark.parametrize("consumers_count", [1, 2])
+@pytest.mark.parametrize("end", ["leave", "die"])
+async def test_a_classic_member_keeps_its_generation_through_a_downgrade(consumers_count: int, end: str) -> None:
+    """With two consumers, the first removal begins an epoch that the classic member has not heard of."""
+    bench, old, members = await mixed_group(consumers_count)
+    if end == "leave":
+        for member in members:
+            member.leave()
+    while GROUP in bench.shard.consumer.groups:
+        assert bench.heartbeat(old.member_id, old.generation_id) == ErrorCode.NONE
+        bench.time.pass_ms(1_000)
+    assert bench.heartbeat(old.member_id, old.generation_id) == ErrorCode.REBALANCE_IN_PROGRESS
+    bench.commit({T0: 7}, old.member_id, old.generation_id)
+    assert bench.offsets() == {T0: 7}
+    before = old.generation_id
+    go_on(bench, [old])
+    assert old.count == 6
+    assert bench.heartbeat(old.member_id, before) == ErrorCode.ILLEGAL_GENERATION
+
+
+async def test_the_rebalance_after_a_downgrade_survives_a_failover() -> None:
+    bench, old, (member,) = await mixed_group(1)
+    member.leave()
+    await bench.fail_over()
+    go_on(bench, [old])
+    assert old.count == 6
+
+
+async def test_a_downgrade_that_is_not_appended_leaves_the_sessions_running() -> None:
+    bench, old, (member,) = await mixed_group(1)
+    bench.log.fail_with = ErrorCode.NOT_ENOUGH_REPLICAS
+    assert now(member.ask(epoch=-1)).error_code
+    bench.log.fail_with = None
+    go_on(bench, [old], rounds=70)
+    assert (await bench.list(), old.count) == (CLASSIC, 6)
+
+
+async def test_the_join_deadline_of_a_consumer_group_ends_with_its_downgrade() -> None:
+    bench, old, (first,) = await mixed_group(1)
+    second = Member(bench, "second", "t", "u")
+    second.heartbeat()
+    assert bench.heartbeat(old.member_id, old.generation_id) == ErrorCode.REBALANCE_IN_PROGRESS
+    second.leave()
+    first.leave()
+    go_on(bench, [old], rounds=REBALANCE_MS // 1_000 - 1)
+    Member(bench, "third", "t", "u").heartbeat()
+    bench.time.pass_ms(2_000)
+    assert bench.heartbeat(old.member_id, old.generation_id) == ErrorCode.REBALANCE_IN_PROGRESS

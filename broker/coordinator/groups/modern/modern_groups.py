@@ -1,0 +1,104 @@
+"""The consumer, share or streams groups of a shard: replaying their records, looking them up and describing them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Generic, TypeVar
+
+from broker.coordinator.groups.group import Groups, GroupType
+from broker.coordinator.groups.modern.records import GroupRecords
+from broker.coordinator.groups.modern.sessions import G, MemberSessions
+from broker.coordinator.runtime.shard import CoordinatorResult
+from protocol.errors import ApiError, ErrorCode
+
+D = TypeVar("D")
+
+
+class ModernGroups(Generic[G, D]):
+    """`G` is the type of the groups, and `D` that of a group's description."""
+
+    kind: GroupType
+    records: GroupRecords[Any, Any]
+    description_class: Callable[..., D]
+    sessions: MemberSessions[G, Any]
+
+    def __init__(self, all_groups: Groups) -> None:
+        """`all_groups` has those of other kinds as well."""
+        self.groups: dict[str, G] = {}
+        self._all_groups = all_groups
+
+    def _new_group(self, group_id: str) -> G:
+        raise NotImplementedError
+
+    def _replay_other(self, group: G, key: Any, value: Any) -> None:
+        """Replays a record that only this kind of group has."""
+        raise NotImplementedError
+
+    def _describe_group(self, group: G) -> D:
+        raise NotImplementedError
+
+    def group(self, group_id: str, *, may_create: bool = False) -> G:
+        """Returns a group of this kind. A new one belongs to the shard only once it has a record."""
+        if group_id in self.groups:
+            return self.groups[group_id]
+        if self._all_groups.get(group_id) is not None:
+            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a {self.kind.value} group.")
+        if not may_create:
+            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
+        return self._new_group(group_id)
+
+    def describe(self, group_ids: Iterable[str]) -> CoordinatorResult[list[D]]:
+        ids = tuple(group_ids)
+        return CoordinatorResult([self._describe(group_id) for group_id in ids], saw=ids)
+
+    def _describe(self, group_id: str) -> D:
+        if not group_id:
+            return self.description_class(error_code=ErrorCode.INVALID_GROUP_ID)
+        try:
+            group = self.group(group_id)
+        except ApiError as error:
+            return self.description_class(group_id=group_id, error_code=error.code, error_message=error.message)
+        return self._describe_group(group)
+
+    def replay(self, key: Any, value: Any, timestamp_ms: int) -> None:
+        """`value` is None for a tombstone."""
+        group, records, key_class = self.groups.get(key.group_id), self.records, type(key)
+        if group is None:
+            if value is None:
+                return
+            group = self.groups[key.group_id] = self._new_group(key.group_id)
+        if key_class is records.epoch_key:
+            if value is None:
+                del self.groups[group.group_id]
+            else:
+                group.replay_epoch(value, timestamp_ms)
+        elif key_class is records.member_key:
+            if value is None:
+                group.remove(key.member_id)
+            else:
+                group.put(records.with_metadata(self._member(group, key.member_id), value))
+        elif key_class is records.current_key:
+            if value is not None or key.member_id in group.members:
+                group.put(records.with_assignment(self._member(group, key.member_id), value))
+        elif key_class is records.target_key:
+            group.replay_target(key.member_id, None if value is None else records.read_target(value))
+        elif key_class is records.assignment_epoch_key:
+            group.replay_assignment_epoch(value)
+        else:
+            self._replay_other(group, key, value)
+
+    def _member(self, group: G, member_id: str) -> Any:
+        """After compaction a member's two records may come in either order."""
+        return group.members.get(member_id) or self.records.member_class(member_id=member_id)
+
+    def forget(self, group_id: str) -> None:
+        self.groups.pop(group_id, None)
+
+    def hard_state(self) -> dict[str, object]:
+        return {group.group_id: group.hard_state() for group in self.groups.values()}
+
+    def finish_loading(self, now_ms: int) -> Iterator[None]:
+        for group in list(self.groups.values()):
+            for member in list(group.members.values()):
+                self.sessions.open(group.group_id, member)
+                yield
