@@ -38,7 +38,7 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not how this 
 
 ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 COMMAND: Final = "serve-tests"
-"""What tells the entry to be this process. No user ever types it."""
+"""The internal command that starts the compaction process."""
 START_TIMEOUT_S: Final = 60.0
 ANSWER_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0

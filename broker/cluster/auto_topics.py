@@ -1,11 +1,11 @@
-"""Topics that nobody created by hand: those a client merely asked for, and the internal ones of the coordinators and of
-streams groups.
+"""Automatic topic creation: for topics that clients ask about, and for the internal topics of coordinators and streams
+groups.
 
-A request goes to the controller once, however many clients ask meanwhile. Their answers wait for the topic: that takes
-some milliseconds, and a client that is told to ask again does so after up to a second. Internal topics get the
-settings that their coordinators rely on, whoever asks first.
+One request goes to the controller, however many clients ask. Their responses wait for the topic, because creation takes
+milliseconds while a client's retry takes up to a second. Internal topics always get the settings that their
+coordinators rely on.
 
-Counterpart: AutoTopicCreationManager, for which nobody waits.
+Counterpart: AutoTopicCreationManager, which does not wait.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
 WARNING_INTERVAL_S: Final = 300.0
 WAIT_MAX_S: Final = 1.0
-"""How long an answer waits for a topic. Answers to what the client asked later over the same connection wait, too."""
+"""How long a response waits for a topic. Later responses on the same connection wait too."""
 
 _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 _REPLICATION_KEYS: Final = {
@@ -49,34 +49,35 @@ _REPLICATION_KEYS: Final = {
 
 class AutoTopics:
     def __init__(self, config: Callable[[], NodeConfig], controller: ForwardingChannel, clock: Clock) -> None:
-        """`config` gives the configuration in force at that moment."""
+        """`config` returns the current configuration."""
         self._config = config
         self._controller = controller
         self._clock = clock
         self._log_throttle = LogThrottle(WARNING_INTERVAL_S)
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
-        """When the controller said that it has created a topic. This broker may know of it a moment later."""
+        """When the controller confirmed the creation of each topic. This broker's metadata may lag behind."""
         self._failures: dict[str, tuple[float, str]] = {}
-        """Until when a topic is not asked for again, and why it could not be created."""
+        """For each failed topic, the end of its backoff and the reason."""
         self._topics: TopicsImage | None = None
-        """The topics that this broker serves by now."""
+        """The topics that this broker currently serves."""
         self._notifier = ChangeNotifier()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def create(self, names: Iterable[str], origin: Origin | None = None) -> None:
-        """Asks the controller for the topics that nobody has asked for yet. The names must be legal.
+        """Asks the controller to create those topics that are not being created yet. The names must be valid.
 
-        `origin` says which client wants them, whose quota it is then. Without it this broker does, and needs the right
-        to create them."""
+        `origin` is the client whose quota is charged. Without it the broker itself is the sender, and needs the Create
+        permission.
+        """
         config = self._config()
         self._begin([topic_to_create(name, config) for name in dict.fromkeys(names)], origin)
 
     def create_as_given(
         self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
     ) -> dict[str, str]:
-        """Asks for topics with settings of their own. After a failure a topic is not asked for during `pause_s`.
-        Returns the reasons of these failures by topic."""
+        """Creates topics with explicit settings. A failed topic is not retried for `pause_s`. Returns the reasons of
+        such failures by topic."""
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
         failed = {topic.name: self._failures[topic.name][1] for topic in topics if topic.name in self._failures}
@@ -96,14 +97,15 @@ class AutoTopics:
         task.add_done_callback(self._tasks.discard)
 
     def serves(self, name: str) -> bool:
-        """Whether the topic exists, and all parts of this broker have heard of it."""
+        """Whether the topic exists and all components of this broker know it."""
         return self._topics is not None and name in self._topics.by_name
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
-        """Waits until this broker serves those of the topics that are being created, though not for long.
+        """Waits briefly until this broker serves those of the topics that are being created.
 
-        With `is_known_elsewhere` the client has heard of the topics from another broker, which was told of them
-        earlier: then all of them are waited for."""
+        With `is_known_elsewhere`, the client learned of the topics from a broker with newer metadata, so this waits for
+        all of them.
+        """
         until_s = self._clock.monotonic() + WAIT_MAX_S
         while (left_s := until_s - self._clock.monotonic()) > 0:
             if not any(
@@ -113,8 +115,7 @@ class AutoTopics:
             await self._notifier.wait(left_s)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Takes note of the topics that there are. As a publisher it is installed after those who make new topics
-        usable."""
+        """Records the existing topics. This publisher is installed after the ones that make new topics usable."""
         self._topics = image.topics
         self._notifier.notify()
 
@@ -162,13 +163,13 @@ class AutoTopics:
             self._failures.update(dict.fromkeys(names, (self._clock.monotonic() + pause_s, reason)))
 
     def _warn(self, text: str) -> None:
-        """Logs a warning, but not each time: clients that wait for a topic ask for it every second."""
+        """Logs a rate-limited warning: waiting clients ask for a topic every second."""
         if self._log_throttle.is_due(text, self._clock.monotonic()):
             logger.warning("%s", text)
 
 
 def topic_to_create(name: str, config: NodeConfig) -> CreateTopicsRequest.CreatableTopic:
-    """Returns the topic as it is created if nobody says otherwise. -1 leaves a number to the controller's default."""
+    """Returns the topic with its default settings. -1 selects the controller's default."""
     settings = {}
     if name == OFFSETS_TOPIC:
         partitions, replication = config.offsets_topic_num_partitions, config.offsets_topic_replication_factor

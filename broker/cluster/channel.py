@@ -1,13 +1,12 @@
-"""The way to the active controller, wherever it is: for the broker's own needs, and for what handlers forward.
+"""The channel to the active controller, for the broker's own requests and for forwarded client requests.
 
-Where the active controller is in this process, a request starts at once, so requests of a connection keep their order.
-Else it goes to the node that leads the quorum as far as this one knows. An election in between is waited out, and
-requests that it caught half done are sent again: as in Kafka, their first attempt may have succeeded. What was sent to
-a leader that has been deposed is not waited for.
+If the active controller is in this process, a request starts immediately, so the requests of a connection keep their
+order. Otherwise it goes to the known quorum leader. Requests wait out an election, and interrupted ones are resent: as
+in Kafka, their first attempt may have succeeded. The channel does not wait for responses from a deposed leader.
 
-What a client has asked for goes in an envelope, with who it is. What the broker itself asks for does not, as the
-controller sees by the connection who that is. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider,
-ForwardingManager (KIP-590).
+Client requests go in an envelope with the client's principal. The broker's own requests need none, because the
+connection identifies it. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider, ForwardingManager
+(KIP-590).
 """
 
 from __future__ import annotations
@@ -57,12 +56,12 @@ FORWARDABLE: Final = frozenset(
         apis.UNREGISTER_CONTROLLER,
     }
 )
-"""The keys of APIs that clients ask brokers for and the controller answers."""
+"""The APIs that brokers forward from clients to the controller."""
 
 LOOPBACK: Final = "127.0.0.1"
 WAITING_MAX: Final = 1000
 RETRY_S: Final = 0.05
-"""How long to wait before looking again who leads, where nobody tells. Each time it is twice as long."""
+"""The delay before checking the leader again if no change is notified. It doubles each time."""
 RETRY_MAX_S: Final = 0.5
 
 
@@ -70,11 +69,12 @@ class ControllerChannel(Protocol):
     def send(
         self, request: Message, version: int | None = None, *, timeout_s: float | None = None
     ) -> asyncio.Future[Message]:
-        """Sends a request to the active controller. `version` is the request's, where the answer depends on it; None
+        """Sends a request to the active controller. `version` is the request's, if the response depends on it; None
         stands for the newest.
 
         The future fails with REQUEST_TIMED_OUT if no active controller was found in time, or if it did not answer. In
-        the latter case the request may still succeed."""
+        the latter case the request may still succeed.
+        """
         ...
 
 
@@ -94,7 +94,7 @@ class LocalController(Protocol):
 
 
 class _PendingRequest(NamedTuple):
-    """A request on its way to the active controller."""
+    """A request to the active controller."""
 
     request: Message
     version: int
@@ -131,7 +131,7 @@ class ClusterControllerChannel:
             local.add_leadership_listener(self.on_change)
 
     def on_change(self) -> None:
-        """Has requests that wait look again for the active controller: another node leads, or nobody."""
+        """Makes waiting requests look for the active controller again, after a leader change."""
         if self._peers is not None and self._leader() != self._peers.address:
             self._drop_peers()
         self._changed.set()
@@ -203,8 +203,7 @@ class ClusterControllerChannel:
             pause_s = RETRY_S if has_changed else min(2 * pause_s, RETRY_MAX_S)
 
     async def _wait_for_controller(self, pause_s: float) -> bool:
-        """Waits until somebody says that the leader has changed, and returns True; or until it is time to look, and
-        returns False."""
+        """Returns True when a leader change is notified, or False after `pause_s`."""
         self._changed.clear()
         try:
             async with asyncio.timeout(pause_s):

@@ -1,9 +1,9 @@
-"""Connections to the active controller in another process, one for each purpose: answers come in order, and a heartbeat
-must not wait behind a client's request, nor the state of replicas behind either.
+"""Connections to a remote active controller, one per purpose. Responses arrive in order, so a heartbeat must not queue
+behind a client's request, nor an ISR change behind either.
 
-All go to the same node; whoever leads next gets new ones. What clients asked for travels in an Envelope, with who they
-are, and what the controller answers them is theirs; what the broker itself asks for fails as ApiError. Counterpart:
-NodeToControllerChannelManager, of which Kafka has one a purpose, ForwardingManager (KIP-590).
+All connections go to the same node, and are replaced after a leader change. Client requests go in an Envelope, and
+their responses are returned unchanged; errors in the broker's own requests raise ApiError. Counterpart:
+NodeToControllerChannelManager (also one per purpose), ForwardingManager (KIP-590).
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class ControllerPeers:
         return response
 
     async def forward(self, request: Message, version: int, origin: Origin) -> Message:
-        """Returns the response, whatever it says."""
+        """Returns the response, even if it has an error."""
         response = await self._send(wrap(request, version, origin), ConnectionPurpose.FORWARDING)
         assert isinstance(response, EnvelopeResponse)
         return await result_of(read_response(response, request, version), self._clock)

@@ -1,8 +1,8 @@
-"""Tells the controller in which log directory a replica lies, where it chose or knew another (KIP-858).
+"""Reports to the controller the log directory of each replica whose assignment differs from the metadata (KIP-858).
 
-The controller needs to know, to elect others when a directory fails. Reports are gathered for a moment and sent
-together; what was refused or lost is sent again. A node with one directory never has anything to report: there the
-controller knows. Below metadata.version 3.7-IV2 no cluster knows directories: reports wait until it is raised.
+The controller needs this to elect other leaders when a directory fails. Reports are batched briefly, and rejected or
+lost ones are resent. A node with one directory never reports, because the controller already knows it. Below
+metadata.version 3.7-IV2 directories are not tracked, so reports wait for an upgrade.
 
 Counterpart: AssignmentsManager.
 """
@@ -57,8 +57,8 @@ class DirectoryAssignments:
             self._task = asyncio.get_running_loop().create_task(self._report())
 
     async def finish(self) -> None:
-        """Reports at once what is still being gathered. A stop must not make a choice forgotten, for the next start may
-        come without the directory."""
+        """Sends pending reports immediately. They must survive a shutdown, because the directory may be missing at the
+        next start."""
         self.close()
         while self._is_supported and self._pending and await self._send(self._next_batch()):
             pass

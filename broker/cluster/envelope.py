@@ -1,4 +1,4 @@
-"""Envelopes: a client's request on its way from the broker that got it to the active controller, and the answer back.
+"""Envelopes, in which a broker forwards a client's request to the active controller and receives the response.
 
     EnvelopeRequest.request_data     header and body, as the client could have sent them
     .request_principal               int16 version, DefaultPrincipalData
@@ -28,7 +28,7 @@ PRINCIPAL_VERSION: Final = 0
 
 
 class ForwardedRequest(NamedTuple):
-    """What was in an envelope."""
+    """The contents of an envelope."""
 
     request: Message
     version: int
@@ -103,7 +103,7 @@ def read_response(envelope: EnvelopeResponse, request: Message, version: int) ->
 
 
 def is_of_follower(response: Message) -> bool:
-    """Whether a controller that is not active says so inside of its response, beside other errors."""
+    """Whether the response contains NOT_CONTROLLER, possibly among other errors."""
     if isinstance(response, CreateTopicsResponse):
         return any(topic.error_code == ErrorCode.NOT_CONTROLLER for topic in response.topics)
     if not isinstance(response, DescribeQuorumResponse):

@@ -1,6 +1,6 @@
-"""Creates the topics of KAFKA_CREATE_TOPICS: once, when the node is up. Those that are there already stay as they are.
+"""Creates the topics of KAFKA_CREATE_TOPICS once the node is up. Existing topics are left unchanged.
 
-A topic may want more replicas than there are brokers yet; it is asked for again until they have come.
+If there are too few brokers for a topic's replication factor, its creation is retried until there are enough.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class InitialTopics:
         self._task: asyncio.Task[None] | None = None
 
     async def create(self) -> None:
-        """Returns after the first attempt; what has to wait for other brokers is created later."""
+        """Returns after the first attempt. Topics that need more brokers are created later."""
         await self._attempt()
         if self._left:
             logger.warning(

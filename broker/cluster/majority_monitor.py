@@ -1,10 +1,10 @@
-"""Whether there is anybody left to hand over to, for a node that stops.
+"""Detects, during shutdown, that the controller quorum has lost its majority.
 
-The last nodes of a cluster that is stopped have no quorum any more: nobody takes their leaderships, and no leader can
-be elected. That is certain once so many controllers' listeners refuse connections that those left, this node among
-them, are no majority of the voters. Whoever hangs or is cut off does not refuse, and is waited for.
+When a whole cluster is stopped, its last nodes have no quorum, so a controlled shutdown cannot complete. This is
+certain once so many controllers refuse connections that the rest, including this node, are a minority of the voters. A
+hung or unreachable controller does not refuse, so the node waits for it.
 
-Apache Kafka has no counterpart: the last node of a cluster waits for a controller until its time for stopping is up.
+Apache Kafka has no counterpart: its last node waits for a controller until the shutdown times out.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 from raft.voters import Node, VoterSet
 
 CHECK_INTERVAL_S: Final = 0.2
-"""How long to wait before the first look, and between looks. Most nodes are let go sooner."""
+"""The delay before the first check and between checks. Most shutdowns finish sooner."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IsRefused = Callable[[str, int, float], Awaitable[bool]]

@@ -1,11 +1,10 @@
-"""Whether this node's metadata has all that was committed until a moment ago. A node that is cut off cannot tell by
-itself: nobody tells it that another leads by now.
+"""Checks that this node's metadata is up to date. A node in a network partition cannot tell by itself, since it never
+hears of a new leader.
 
-The active controller is asked for something that it cannot answer without committing a record: a block of producer ids,
-which nobody uses. Once that record has come here, so has all that was committed before it. A controller that has been
-replaced commits nothing, and a broker that has been replaced is refused. The question needs no other right than nodes
-have in any case. All that ask meanwhile share it, and there is a pause between two. Counterpart: none; Apache Kafka's
-brokers trust what they know.
+The check makes the active controller commit a record, by requesting a block of producer ids that is never used. Once
+that record arrives here, so has everything committed before it. A deposed controller commits nothing, and a replaced
+broker is rejected. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one request,
+and requests are rate-limited. Apache Kafka has no counterpart: its brokers trust their metadata.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ PAUSE_S: Final = 0.02
 
 
 class MetadataFreshnessCheck:
-    """As a publisher it is installed behind all that act on the metadata."""
+    """A publisher, installed after all others that act on the metadata."""
 
     def __init__(self, new_block: Callable[[], Awaitable[range]], clock: Clock) -> None:
         """`new_block` asks for a block of producer ids. It may raise ApiError."""
@@ -43,7 +42,7 @@ class MetadataFreshnessCheck:
         self._notifier.notify()
 
     async def is_known(self) -> bool:
-        """Returns False if it could not be found out in time."""
+        """Returns False if the check timed out."""
         if self._asking is None or self._asking.done():
             self._asking = asyncio.get_running_loop().create_task(self._request_block())
         return await asyncio.shield(self._asking)

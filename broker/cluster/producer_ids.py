@@ -1,7 +1,7 @@
-"""Producer ids for idempotent producers: taken from blocks that the controller allots, so that none is given twice.
+"""Producer ids for idempotent producers, taken from blocks that the controller allocates so that no id is issued twice.
 
-The next block is asked for when nine tenths of the present one are used, and when there is none. A block is committed
-to the metadata log before it comes here; what is left of it when the node stops is lost, which costs nothing.
+The next block is requested when there is none or the current one is 90 % used. A block is committed to the metadata log
+before it arrives here. Its unused ids are lost at shutdown, which is harmless.
 
 Counterpart: RPCProducerIdManager (KIP-730).
 """
@@ -25,7 +25,7 @@ PREFETCH_FRACTION: Final = 0.9
 RETRY_BACKOFF_S: Final = 0.05
 RETRY_BACKOFF_MAX_S: Final = 0.5
 WAIT_S: Final = 1.0
-"""How long a client waits for the first id of a block, before it is told to come again."""
+"""How long a client waits for a block before it is told to retry."""
 
 
 class ProducerIds:
@@ -41,7 +41,7 @@ class ProducerIds:
         self._prefetch_at = 0
         self._following: range | None = None
         self._last_known = -1
-        """The highest id that this process was ever allotted. A later block must lie above it."""
+        """The highest id ever allocated to this process. A later block must lie above it."""
         self._request: asyncio.Task[None] | None = None
         self._retry = RetryBackoff(
             logger, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
@@ -98,7 +98,7 @@ class ProducerIds:
             self._request.add_done_callback(self._on_block_response)
 
     async def new_block(self) -> range:
-        """Returns a block of ids that nobody else gets, and that `take` does not give out. Raises ApiError."""
+        """Allocates a separate block of ids, which `take` does not use. Raises ApiError."""
         request = AllocateProducerIdsRequest(broker_id=self._broker_id, broker_epoch=self._broker_epoch())
         response = await self._controller.send(request)
         assert isinstance(response, AllocateProducerIdsResponse)

@@ -1,4 +1,4 @@
-"""A node's standing in the cluster: the broker's life as the controller knows it, and the controller's registration.
+"""The broker lifecycle (registration, heartbeats, controlled shutdown), and the registration of controllers.
 
     STARTING    registers, and waits until its own registration has come back through the log
     RECOVERY    caught up; still fenced until the node says that it is ready
@@ -6,8 +6,8 @@
     PENDING_CONTROLLED_SHUTDOWN    asked to leave; the controller moves its leaderships, then lets it go
     SHUTTING_DOWN    nothing more is sent
 
-All is said in heartbeats, one at a time: at once when something happened (registered, caught up, ready, a directory
-failed, shutdown), else every `broker.heartbeat.interval.ms`. Nothing here waits a fixed time on the way up.
+State is reported in heartbeats, one at a time: immediately after an event (registered, caught up, ready, a directory
+failed, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """
@@ -39,11 +39,11 @@ from raft.peer_errors import LOG_AFTER_S, PeerErrorLog
 logger = logging.getLogger(__name__)
 
 NO_EPOCH = -1
-# While the leaderships of a broker that leaves are moving, it asks again this soon.
+# The heartbeat interval during a controlled shutdown, while leaderships are moving.
 SHUTDOWN_POLL_S = 0.05
 # The longest pause between two attempts of a controller to register.
 RETRY_MAX_S = 1.0
-# So many heartbeats of a broker that leaves find no controller; the next one to be elected will not know it.
+# After this many shutdown heartbeats find no controller, the broker stops; the next controller will not know of it.
 UNHEARD_FAREWELLS_MAX = 2
 
 
@@ -63,8 +63,8 @@ class RegistrationError(Exception):
 
 
 class BrokerIdentity(NamedTuple):
-    """What a broker says of itself when it registers. `directories` are the ids of its log directories.
-    `previous_epoch` is what its last clean shutdown left, or -1 if it did not stop cleanly."""
+    """The contents of a broker's registration. `directories` are the ids of its log directories. `previous_epoch` is
+    the broker epoch of its last clean shutdown, or -1 after an unclean one."""
 
     broker_id: int
     cluster_id: str
@@ -90,9 +90,9 @@ class BrokerLifecycle:
         on_directory_untold: Callable[[Uuid], None],
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
     ) -> None:
-        """`metadata_offset` tells up to where this node has published the metadata log. `on_directory_untold` is called
-        if the controller does not hear in time of a directory that failed. `cordoned_directories` is reported once the
-        metadata.version knows of such directories."""
+        """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
+        called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
+        once the metadata.version supports it."""
         self._identity = identity
         self._channel = channel
         self._clock = clock
@@ -146,7 +146,7 @@ class BrokerLifecycle:
         await asyncio.shield(self._unfenced)
 
     def register_again(self) -> None:
-        """Has the broker register anew, since its registration in the log is no longer what it should be."""
+        """Registers the broker again, because its registration in the log is out of date."""
         self._is_registered = False
         self._wake.set()
 
@@ -157,8 +157,8 @@ class BrokerLifecycle:
             self._wake.set()
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None:
-        """Has the next heartbeat sent at once: another controller is or soon will be active, and it should hear of this
-        broker before it misses it."""
+        """Sends the next heartbeat immediately, so that the new controller hears from this broker before its session
+        expires."""
         if leader_id is not None:
             self._wake.set()
 
@@ -166,8 +166,8 @@ class BrokerLifecycle:
         self._wake.set()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Looks for this broker's own registration. As a publisher it is installed after those whose work has to be
-        done before the broker may count as caught up."""
+        """Watches for this broker's own registration. This publisher is installed after those that must finish before
+        the broker counts as caught up."""
         self._tells_cordoned = (
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
         )
@@ -179,8 +179,8 @@ class BrokerLifecycle:
                 self._wake.set()
 
     async def controlled_shutdown(self, timeout_s: float, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Hands leaderships over, and leaves. The broker just leaves after `timeout_s`, or once `nobody_left` is done,
-        which means that nobody could take them."""
+        """Performs a controlled shutdown. Gives up after `timeout_s`, or when `nobody_left` is done, which means that
+        no node can take over the leaderships."""
         if self._state is BrokerState.RUNNING:
             self._state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
             self._wake.set()
@@ -247,7 +247,7 @@ class BrokerLifecycle:
             self._state = BrokerState.SHUTTING_DOWN
 
     def _maybe_leave_unheard(self, error: ApiError) -> None:
-        """Lets the last nodes of a cluster stop, since they have no quorum to take their leave of."""
+        """Lets the last nodes of a cluster stop, since they have no quorum for a controlled shutdown."""
         if self._state is not BrokerState.PENDING_CONTROLLED_SHUTDOWN or error.code != ErrorCode.REQUEST_TIMED_OUT:
             return
         self._unheard_farewells += 1
@@ -259,7 +259,7 @@ class BrokerLifecycle:
         for future in (self._caught_up, self._unfenced):
             if not future.done():
                 future.set_exception(error)
-                future.exception()  # whoever waits gets it; nobody need
+                future.exception()  # marks it as retrieved, in case there is no waiter
 
     async def _sleep(self, delay_s: float) -> None:
         try:
@@ -356,7 +356,7 @@ class ControllerIdentity(NamedTuple):
 
 
 class ControllerRegistrar:
-    """Keeps this controller's registration in the log as it should be. It is a publisher."""
+    """A publisher that keeps this controller's registration in the log up to date."""
 
     def __init__(self, identity: ControllerIdentity, channel: ControllerChannel, retry_s: float) -> None:
         self._identity = identity

@@ -1,7 +1,7 @@
-"""ACLs: the records that CreateAcls and DeleteAcls turn into.
+"""Turns CreateAcls and DeleteAcls requests into records.
 
-An ACL that is there already is no error, and not written again. What several filters fit is removed once, and named in
-the answer to each. Counterpart: AclControlManager, and the checks of AclApis.
+Creating an existing ACL succeeds without a record. An ACL that matches several filters is removed once and listed in
+the result of each. Counterpart: AclControlManager, and the checks of AclApis.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _OPERATIONS: Final = frozenset(Operation) - {Operation.ANY}
 _PERMISSIONS: Final = frozenset({Permission.DENY, Permission.ALLOW})
 
 WIDE_MAX: Final = 20
-"""So many filters of a request may look at all ACLs."""
+"""The maximum number of filters per request that need a scan of all ACLs."""
 
 
 def create_acls(

@@ -1,7 +1,7 @@
-"""What of a request the controller may fulfil for whoever sent it: some topics and configurations, and others not.
+"""Authorizes the individual topics and configuration resources of a controller request.
 
-Each function returns the request without what is refused, and what puts the refusals into its answer. What is wrong
-with a request itself is left to the controller, which says so whoever asks. Counterpart: ControllerApis.
+Each function returns the request without the denied resources, and a function that adds their errors to the response.
+Validating the request is left to the controller, regardless of the sender. Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _REFUSED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 class Requester(NamedTuple):
-    """Who asks, and whom to ask about them."""
+    """The sender of a request, and the authorizer to check it with."""
 
     authorizer: Authorizer
     origin: Origin
@@ -85,7 +85,7 @@ def _create_topics(request: CreateTopicsRequest, asker: Requester, _: MetadataIm
 
 
 def _delete_topics(request: DeleteTopicsRequest, asker: Requester, image: MetadataImage) -> Permitted | None:
-    """Nobody learns the name of a topic that they may not describe, nor whether there is one of a name."""
+    """Without the Describe permission, a client learns neither a topic's name nor whether it exists."""
     if asker.allows(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         return None
     by_id = {topic.topic_id: image.topics.by_id.get(topic.topic_id) for topic in request.topics if topic.name is None}
@@ -104,7 +104,7 @@ def _delete_topics(request: DeleteTopicsRequest, asker: Requester, image: Metada
         if found is None or found not in hidden | refused:
             return False
         if name is not None and found not in hidden and found not in image.topics.by_name:
-            return False  # That there is none of this name may be told.
+            return False  # The client may learn that this topic does not exist.
         told = found if name is not None or found not in hidden else None
         results.append(DeleteTopicsResponse.DeletableTopicResult(name=told, topic_id=topic_id, error_code=_REFUSED))
         return True

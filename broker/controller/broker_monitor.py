@@ -1,16 +1,14 @@
-"""Notices at once that a broker's process has died, instead of at the end of the broker's session.
+"""Detects a dead broker process immediately, without waiting for its session to expire.
 
-A broker keeps a connection to the active controller, over which it sends its heartbeats. When the last one breaks, the
-controller tries to connect to the broker's own listener. It does so for every broker, too, when it has just become
-active and has heard of none. A refused connection means that the process is gone, and the broker is fenced now. A
-broker that hangs or is cut off does not refuse, and keeps its whole session. One that sends a heartbeat meanwhile is
-alive. The kernel closes the sockets of a dead process one after the other, so the controller tries a few times.
+When a broker's last heartbeat connection breaks, the controller connects to the broker's listener. A newly active
+controller does the same for every broker. A refused connection means that the process is gone, and the broker is fenced
+now, unless it has sent a heartbeat meanwhile. A hung or unreachable broker does not refuse, and keeps its whole
+session. The kernel closes a dead process's sockets one by one, so the controller tries several times.
 
-A refusal means this only if the listener once accepted a connection from here. A firewall refuses as well, an address
-such as `localhost` may mean another machine here, and a broker that has just registered does not listen yet. So every
-controller, active or not, connects to each broker once as soon as the metadata says that it serves. A broker that was
-never reached keeps its whole session. But if its connection is gone, a new process with the same log directories may
-take its place at once.
+A refusal counts only if the listener once accepted a connection from this node: firewalls refuse too, `localhost` may
+mean another machine here, and a newly registered broker does not listen yet. So every controller, active or not,
+connects to each broker once as soon as it is unfenced. A broker that was never reached keeps its whole session, but
+once its connection is gone, a new process with the same log directories may replace it immediately.
 
 Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
 """
@@ -86,7 +84,7 @@ class BrokerMonitor:
         controller.add_leadership_listener(self._on_leadership)
 
     def heard(self, incarnation: BrokerIncarnation, connection: MonitoredConnection) -> None:
-        """Learns that a heartbeat of the broker came over the connection."""
+        """Records that a heartbeat of the broker arrived on the connection."""
         known = self._connections.setdefault(incarnation, {})
         if connection not in known:
             known[connection] = None

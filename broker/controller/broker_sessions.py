@@ -1,6 +1,6 @@
-"""The sessions that brokers have with the active controller: registration, heartbeats, and fencing when they end.
+"""Broker sessions on the active controller: registration, heartbeats, and fencing when a session expires.
 
-The sessions are soft state, which begins anew with each active controller. What becomes of a broker is recorded.
+Sessions are soft state, which each new active controller resets. Changes to a broker's state are recorded in the log.
 Counterpart: the broker part of QuorumController, ClusterControlManager.
 """
 
@@ -28,7 +28,7 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 PARTITIONS_AT_ONCE: Final = 500
-"""How many partitions go on without a broker before the controller does what else it is asked for."""
+"""The number of partitions from which a broker is removed before the controller handles other requests."""
 
 
 class BrokerSessions:
@@ -70,7 +70,7 @@ class BrokerSessions:
             self._heartbeats.forget_others(own.id, None)
 
     def on_records(self, base_offset: int, records: Sequence[VersionedRecord]) -> None:
-        """Learns of new registrations from what the controller appends."""
+        """Picks up new registrations from appended records."""
         for offset, (record, _) in enumerate(records, base_offset):
             if isinstance(record, RegisterBrokerRecord):
                 self._registration_offsets[record.broker_id] = offset
@@ -133,11 +133,11 @@ class BrokerSessions:
         return self._heartbeats.next_expiry_s()
 
     def excuse(self, now_s: float) -> None:
-        """Begins every session anew: nobody could be heard until now."""
+        """Restarts every session, because this process could not receive heartbeats until now."""
         self._heartbeats.excuse(now_s)
 
     def fence_expired(self, now_s: float) -> None:
-        """Fences the brokers whose sessions have ended."""
+        """Fences the brokers whose sessions have expired."""
         while (silent := self._heartbeats.expired(now_s)) is not None:
             self.fence(silent, "it sent no heartbeat for a whole session")
 
@@ -147,8 +147,7 @@ class BrokerSessions:
         if broker is None:
             return
         if broker.incarnation_id == self._local_incarnation:
-            # That broker runs in this process. What kept it from sending heartbeats kept this controller from reading
-            # them.
+            # That broker runs in this process: the stall that delayed its heartbeats also stalled this controller.
             self._heartbeats.touch(broker.id, broker.epoch, self._clock.monotonic())
             return
         logger.warning("Fencing broker %d: %s.", broker.id, reason)
@@ -159,8 +158,8 @@ class BrokerSessions:
         return None if broker is None or broker.epoch != incarnation.epoch or broker.fenced else broker
 
     def _leave(self, incarnation: BrokerIncarnation) -> Steps[None]:
-        """Has partitions go on without the broker, some at a time, with what others ask for in between, and fences it
-        with the last. So a controller that takes over meanwhile finds a broker that it has to fence."""
+        """Removes the broker from its partitions in batches, interleaved with other requests, and fences it with the
+        last batch. So a controller that takes over in between still finds a broker to fence."""
         broker = self._unfenced(incarnation)
         if broker is None:
             return
@@ -173,7 +172,7 @@ class BrokerSessions:
         yield from self._controller.append(ControllerResult(records, None), reason)
         self._controller.do(self._leave(incarnation))
 
-    # ---- what BrokerWatch asks and tells
+    # ---- the interface for BrokerMonitor
 
     def unfenced_brokers(self) -> list[BrokerIncarnation]:
         if not self._controller.is_active:

@@ -1,7 +1,7 @@
-"""Client quotas: the records that AlterClientQuotas turns into.
+"""Turns AlterClientQuotas requests into records.
 
-Each entity has its own error, and is changed as a whole or not at all. What is set to the value that it has already
-needs no record. Counterpart: ClientQuotaControlManager (KIP-546, KIP-612).
+Each entity has its own error and is changed atomically. An unchanged value needs no record. Counterpart:
+ClientQuotaControlManager (KIP-546, KIP-612).
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _OF_CLIENTS: Final = frozenset(
 )
 _OF_ADDRESSES: Final = frozenset({"connection_creation_rate"})
 _FRACTION: Final = 1e-6
-"""So little is no fraction."""
+"""The tolerance for treating a double as a whole number."""
 
 
 def alter_client_quotas(
@@ -42,7 +42,7 @@ def alter_client_quotas(
     records: list[VersionedRecord] = []
     errors: dict[QuotaEntity, ResultError] = {}
     for entry in request.entries:
-        # A type that stands twice counts where it stands last.
+        # If a type occurs twice, the last occurrence wins.
         entity = tuple(sorted({each.entity_type: each.entity_name for each in entry.entity}.items()))
         if entity in errors:
             errors[entity] = ResultError(ErrorCode.INVALID_REQUEST, "The request names this entity more than once.")
@@ -114,9 +114,7 @@ def _check_value(known: frozenset[str], key: str, value: float) -> None:
     highest = _INTEGERS.get(key)
     if highest is None:
         return
-    if value > float(
-        highest
-    ):  # As a double, the highest long is one more than it is, and people set it for "no limit".
+    if value > float(highest):  # The largest long rounds up by one as a double, and users set it to mean "no limit".
         raise _invalid(f"The quota {key} is greater than {highest}.")
     if math.fmod(value, 1.0) > _FRACTION:
         raise _invalid(f"The quota {key} must be a whole number.")

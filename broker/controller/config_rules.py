@@ -1,7 +1,7 @@
-"""What the controller must know of configuration keys, taken from the tables of config/.
+"""The controller's rules for configuration keys, derived from the tables in config/.
 
-The controller decides for the whole cluster, but takes static values from its own node's file, as in Apache Kafka.
-Errors of `config/` become the error codes of the protocol here. Counterpart: `KafkaConfigSchema`,
+As in Apache Kafka, the controller decides for the whole cluster but takes static values from its own node's file.
+Errors of `config/` are mapped to protocol error codes here. Counterpart: `KafkaConfigSchema`,
 `ControllerConfigurationValidator`.
 """
 
@@ -23,7 +23,7 @@ from protocol.errors import ApiError, ErrorCode
 logger = logging.getLogger(__name__)
 
 EFFECTIVE_CONFIGS_MAX = 100
-"""Many topics have the same settings, so few answers have to be kept."""
+"""Many topics share their settings, so a small cache is enough."""
 
 _KEYS: dict[int, dict[str, ConfigKey]] = {
     ResourceType.TOPIC: TOPIC_KEYS,
@@ -41,8 +41,7 @@ class NodeConfigRules:
         self._layers = ConfigLayers(config)
         self._asked: tuple[Mapping[str, str], Mapping[str, str]] = ({}, {})
         self._effective: dict[tuple[tuple[str, str], ...], list[EffectiveConfig]] = {}
-        """The answers by the topic's own settings. They hold for the cluster's and broker's settings that were asked
-        for last."""
+        """Cached results by topic overrides. They are valid for the most recent cluster and broker settings."""
 
     def validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
         try:
@@ -83,7 +82,7 @@ class NodeConfigRules:
     def effective_topic_config(
         self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> list[EffectiveConfig]:
-        """The source of a value is that of whichever synonym was set, unlike in DescribeConfigs."""
+        """Unlike in DescribeConfigs, a value's source is that of the synonym that was set."""
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))
         configs = self._effective.get(key)
@@ -118,7 +117,7 @@ class NodeConfigRules:
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
         """Returns layers with only the settings that topics use. Other settings of another broker may not fit this
         node's file."""
-        # This is asked for each partition and changes rarely, so the last answer is kept.
+        # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):
             self._asked = (cluster, broker)
             self._effective = {}
@@ -151,8 +150,8 @@ def _of_topics(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def _check_broker(config: Mapping[str, str], old_config: Mapping[str, str], *, is_cluster_default: bool) -> None:
-    """Checks each key by itself. Only the broker that they are for can tell whether they go together. Keys that another
-    release has stored do not make later changes fail."""
+    """Validates each key separately; only the target broker can validate them together. Keys stored by another release
+    do not make later changes fail."""
     for name, text in config.items():
         if text != old_config.get(name):
             check_key(name, text, is_cluster_default=is_cluster_default)

@@ -1,4 +1,4 @@
-"""Requests that change users and delegation tokens. Their code is loaded with the first of them."""
+"""Dispatches requests about SCRAM users and delegation tokens. Their code is imported on first use."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Delegation tokens: who may make, renew and end them, and when they end by themselves.
+"""Creates, renews and expires delegation tokens.
 
-Whether a connection may ask for tokens at all, and for those of other users, is decided where it came in. Counterpart:
+The receiving handler checks whether the connection may request tokens, and for which users. Counterpart:
 DelegationTokenControlManager (KIP-48, KIP-900).
 """
 

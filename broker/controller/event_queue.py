@@ -1,9 +1,8 @@
-"""What the active controller does: one thing after the other, and in steps, so that none keeps the loop to itself.
+"""The controller's event queue: runs operations one at a time, in steps, so that none blocks the event loop.
 
-A decision may concern tens of thousands of partitions, and what it rests on must stay as it is until its records are
-appended. So it is a generator, which yields wherever it can be interrupted. What takes longer than a slice goes on in
-the next turn of the loop, and whatever is asked of the controller meanwhile waits for it. What is short is done at
-once, within the call that asks for it.
+An operation may touch tens of thousands of partitions, and its input must not change until its records are appended. So
+it is a generator that yields wherever it can be interrupted. An operation that exceeds a time slice continues in the
+next loop iteration, while later ones wait. A short one runs within the call that adds it.
 
 Counterpart: the event queue of QuorumController.
 """
@@ -37,20 +36,20 @@ class ControllerEventQueue:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._jobs: deque[_Job] = deque()
-        """What is to be done. The first may have begun."""
+        """The queued operations. The first may have started."""
         self._is_at_work = False
         """Whether a step is being done in this moment."""
         self._next_turn: asyncio.Handle | None = None
 
     def add(self, steps: Steps[None], give_up: Callable[[], None] = lambda: None) -> None:
-        """Does the work after all that was added before: at once, if there is nothing. `give_up` is called in its place
-        if it is dropped."""
+        """Queues the work, and starts it immediately if the queue is empty. `give_up` is called instead if it is
+        dropped."""
         self._jobs.append(_Job(steps, give_up))
         if not self._is_at_work and self._next_turn is None:
             self._work()
 
     def drop(self) -> None:
-        """Drops all work, what has begun as well. A step that calls this has to be the last of its work."""
+        """Drops all work, including the running operation. A step that calls this must be the last of its operation."""
         jobs, self._jobs = self._jobs, deque()
         if self._is_at_work:
             jobs.popleft()

@@ -1,4 +1,4 @@
-"""Changes of finalized feature levels. A request is fulfilled as a whole or not at all.
+"""Changes of finalized feature levels. A request is atomic.
 
 A level must be served by this controller, by every registered broker and by every other controller. kraft.version
 belongs to Raft, so the outcome only says that it is to be upgraded, and has a NoOpRecord for whose offset the request

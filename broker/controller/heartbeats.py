@@ -1,7 +1,7 @@
-"""When brokers were last heard of. This is soft state of the active controller, and is lost with its leadership.
+"""Tracks the last heartbeat of each broker. This is soft state of the active controller, lost with its leadership.
 
-An entry is for one incarnation of a broker, its (id, epoch). A new controller knows of brokers only what is in the
-image, and grants unfenced ones a whole session from the moment it takes over.
+Entries are per broker incarnation, that is (id, epoch). A new controller knows only the brokers in the image, and
+grants each unfenced one a full session from the moment it takes over.
 
 Counterpart: BrokerHeartbeatManager, BrokerHeartbeatTracker.
 """
@@ -51,7 +51,7 @@ class BrokerHeartbeats:
                 entry.contact_time_s = now_s
 
     def touch(self, broker_id: int, epoch: int, now_s: float) -> None:
-        """Prolongs the broker's session: a heartbeat has arrived, whatever the answer to it will be."""
+        """Extends the broker's session. Any heartbeat does, even one that gets an error."""
         entry = self._entry(broker_id, epoch)
         entry.contact_time_s = now_s
         entry.is_lost = False
@@ -82,7 +82,7 @@ class BrokerHeartbeats:
             entry.controlled_shutdown_offset = -1
 
     def excuse(self, now_s: float) -> None:
-        """Begins every session anew, because no broker could be heard until now."""
+        """Restarts every session, because no heartbeats could be received until now."""
         for entry in self._brokers.values():
             if entry.contact_time_s is not None:
                 entry.contact_time_s = now_s
@@ -101,7 +101,7 @@ class BrokerHeartbeats:
         return None
 
     def next_expiry_s(self) -> float | None:
-        """The time at which the first session ends unless its broker is heard of."""
+        """When the first session expires unless a heartbeat arrives."""
         times = [entry.contact_time_s for entry in self._brokers.values() if entry.contact_time_s is not None]
         return min(times) + self.session_timeout_s if times else None
 

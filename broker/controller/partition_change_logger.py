@@ -1,8 +1,7 @@
-"""Tells in the log what the active controller changes in partitions: who leads now and why, what moves from where to
-where.
+"""Logs the active controller's partition changes: leader elections with their reasons, and reassignments.
 
-A few changes have a line each. Where thousands come in a short time, in one request or in many, the others are counted,
-and one line tells of them when that time is over. Counterpart: the log lines of ReplicationControlManager.
+The first few changes in a period get a line each. The rest are counted and summarized in one line at the end of the
+period. Counterpart: the log lines of ReplicationControlManager.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ LINES_MAX: Final = 10
 """The most lines of each kind in a period."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
-"""The line that tells of the counted changes names this many groups of them, the largest."""
+"""The summary line names this many of the largest groups of changes."""
 
 
 class _ChangeCategory:
@@ -126,7 +125,7 @@ class PartitionChangeLogger:
     def _on_leader(self, topic: str, before: PartitionRegistration, record: PartitionChangeRecord, reason: str) -> None:
         number, was, new = record.partition_id, _leader(before.leader), _leader(record.leader)
         is_last = (record.leader,) == before.last_known_elr
-        # A replica that is the only one lacks nothing that another has.
+        # A sole replica cannot lack records that another has.
         if record.leader == NO_LEADER or _was_in_sync(before, record) or (is_last and len(before.replicas) == 1):
             self._leaders.log_change(
                 "The leader of %s-%d has changed from %s to %s: %s.", topic, number, was, new, reason

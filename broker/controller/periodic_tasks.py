@@ -1,7 +1,7 @@
-"""What the active controller does without being asked, by one timer for whatever is due next.
+"""The active controller's periodic tasks, driven by one timer for the next due task.
 
-It fences silent brokers, gives leadership back to preferred replicas, elects unclean leaders where topics allow it,
-removes delegation tokens that have expired, and writes a NoOpRecord when the log is idle. Counterpart:
+It fences brokers with expired sessions, gives leadership back to preferred replicas, elects unclean leaders where
+topics allow it, removes delegation tokens that have expired, and writes a NoOpRecord when the log is idle. Counterpart:
 PeriodicTaskControlManager (KIP-835).
 """
 
@@ -23,9 +23,9 @@ from protocol.metadata.log import NoOpRecord
 logger = logging.getLogger(__name__)
 
 EXCUSED_LATENESS_S: Final = 1.0
-"""A timer that rings later than this shows that the whole process stood still, and heartbeats wait unread."""
+"""A timer that fires later than this shows that the whole process stalled, and that heartbeats may be unread."""
 TIMER_MARGIN_S: Final = 0.001
-"""Sessions end just after their last moment."""
+"""A session expires just after its deadline."""
 
 
 class TaskIntervals(NamedTuple):
@@ -47,7 +47,7 @@ class PeriodicTasks:
         self._timing = timing
         self._clock = clock
         self._is_at_work = False
-        """Whether what was due is not done yet."""
+        """Whether due tasks are still running."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
         self._last_append_s = 0.0
@@ -84,8 +84,8 @@ class PeriodicTasks:
         )
 
     def schedule(self) -> None:
-        """Sets the timer for what is due next. One that rings too early only looks again, so it is replaced only if it
-        would ring too late."""
+        """Sets the timer for the next due task. Firing early is harmless, so the timer is replaced only if it would
+        fire too late."""
         due_s = self._due_s()
         if self._is_at_work or due_s == math.inf or (self._timer is not None and self._timer_due_s <= due_s):
             return

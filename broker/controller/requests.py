@@ -1,8 +1,7 @@
-"""The entrance to the controller of this process, for its listener and for a broker in the same process.
+"""The entry point to this process's controller, for its listener and for a broker in the same process.
 
-Every request that the controller or Raft answers comes through here, with who sent it, and where there is an
-authorizer it is asked here. Requests that concern the quorum itself go to Raft, all others to the controller.
-Counterpart: ControllerApis.
+Every request for the controller or Raft passes here with its sender, and is authorized here if there is an authorizer.
+Requests about the quorum itself go to Raft, all others to the controller. Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ ANSWERED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, 
 
 
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
-"""CreateAcls and DeleteAcls, which nobody serves who has no authorizer."""
+"""CreateAcls and DeleteAcls, which a node without an authorizer rejects."""
 _CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
-"""CreateTopics, DeleteTopics and CreatePartitions are charged for their partitions. Clients know from these versions on
-that they can be refused for it; before, they have to pause."""
+"""CreateTopics, DeleteTopics and CreatePartitions count against the controller mutation quota. From these versions on a
+request over the quota is rejected; older clients are throttled instead."""
 
 
 class ControllerRequests:
@@ -48,7 +47,7 @@ class ControllerRequests:
         authorizer: Authorizer | None = None,
         needs: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
-        """`needs` says, by API, what the sender of a whole request must be allowed to do."""
+        """`needs` has the ACLs that each API requires for the whole request."""
         self._authorizer = authorizer
         self._needs = needs or {}
         self._quota = quota
@@ -125,7 +124,7 @@ class ControllerRequests:
         return self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
 
     def _check(self, request: Message, origin: Origin) -> None:
-        """Raises ApiError if the sender may not have the request answered."""
+        """Raises ApiError if the sender is not authorized for the request."""
         if self._authorizer is not None and request.SPEC.key is not None:
             check(self._authorizer, origin, self._needs.get(request.SPEC.key, ()), request)
 
@@ -137,7 +136,7 @@ def _failed(error: ApiError) -> asyncio.Future[Message]:
 
 
 def _told(answer: Any, charge: Charge) -> Message:
-    """Has the answer say for how long the client has to pause."""
+    """Sets the throttle time in the response."""
     answer.throttle_time_ms = charge.throttle_ms
     response: Message = answer
     return response

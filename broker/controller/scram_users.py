@@ -1,7 +1,7 @@
-"""SCRAM credentials: the records that AlterUserScramCredentials turns into.
+"""Turns AlterUserScramCredentials requests into records.
 
-What a client sends is the salted password; what is kept are keys that only check it. Each user has a result of its own,
-and one user cannot be altered twice at once. Counterpart: ScramControlManager (KIP-554, KIP-631).
+The client sends the salted password; only the keys that verify it are stored. Each user has its own result, and may be
+altered only once per request. Counterpart: ScramControlManager (KIP-554, KIP-631).
 """
 
 from __future__ import annotations

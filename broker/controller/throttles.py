@@ -1,6 +1,6 @@
-"""Ends the throttle of a reassignment with it, whoever began it, and whether or not anybody waits for its end.
+"""Removes a reassignment's replication throttle when the reassignment ends, even if no tool waits for it.
 
-Only lists that are marked go, so a user's own stay. Apache Kafka leaves all of them to its tool. Pure.
+Only marked replica lists are removed, so a user's own stay. Apache Kafka leaves all of this to its tool. Pure.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from protocol.throttled_replicas import RATES, REPLICAS, ThrottledReplicas
 def ended_throttles(
     before: MetadataImage, after: MetadataImage, records: Iterable[VersionedRecord]
 ) -> list[VersionedRecord]:
-    """Returns the records that take away the throttles of what has ended between the images, by these records."""
+    """Returns records that remove the throttles of the reassignments that `records` ended between the two images."""
     touched = {
         record.topic_id
         for record, _ in records

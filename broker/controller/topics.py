@@ -1,7 +1,7 @@
 """Creating and deleting topics, and adding partitions.
 
-Each topic has its own error. Those without one succeed, and their records are one atomic batch. Names are checked
-against the speculative image, so two creations in flight cannot both pass.
+Each topic has its own error. The records of all successful topics form one atomic batch. Names are checked against the
+speculative image, so two creations in flight cannot both pass.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).
@@ -56,7 +56,7 @@ def create_topics(
     response = CreateTopicsResponse()
     for topic in request.topics:
         if counts[topic.name] == 0:
-            continue  # This is a duplicate, which is answered where it stands first.
+            continue  # A duplicate; its first occurrence gets the result.
         try:
             if counts[topic.name] > 1:
                 counts[topic.name] = 0
@@ -274,7 +274,7 @@ def _partition_records(
 
 
 class _ResponseConfigs:
-    """The configurations that the answer shows of the new topics, made once for all topics with the same settings."""
+    """The configurations of new topics for the response, built once for all topics with the same settings."""
 
     def __init__(self, view: ControllerView) -> None:
         self._view = view
@@ -327,7 +327,7 @@ def delete_topics(
         yield
         topic = _find(view, named)
         if named.name is None and topic is not None and found[topic.id] > 1:
-            continue  # It is answered where its name stands.
+            continue  # Its entry by name gets the result.
         result = DeleteTopicsResponse.DeletableTopicResult(name=named.name, topic_id=named.topic_id)
         response.responses.append(result)
         try:

@@ -1,4 +1,4 @@
-"""Lets callers wait for a change: each change wakes all of them, and they look again whether it is the one."""
+"""Lets tasks wait for a change. Each change wakes all waiters, which then check their own condition."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ class ChangeNotifier:
         self._waiters: dict[asyncio.Future[None], None] = {}
 
     def notify(self) -> None:
-        """Wakes all that wait."""
+        """Wakes all waiters."""
         waiters, self._waiters = self._waiters, {}
         for waiter in waiters:
             if not waiter.done():

@@ -1,4 +1,4 @@
-"""Processes that a node starts beside itself: this program again, with another job."""
+"""Starts child processes of a node, which run this program with an internal command."""
 
 from __future__ import annotations
 
@@ -16,11 +16,12 @@ ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 
 
 def start_child_process(command: str, channel: socket.socket, inherited: Sequence[int] = ()) -> subprocess.Popen[bytes]:
-    """Starts the process that `command` tells the entry to be. No user ever types it.
+    """Starts a child process for the internal `command`. Raises OSError.
 
-    Its standard input is the `channel`, by which it notices the node's end, and it keeps the `inherited` descriptors.
-    Raises OSError."""
-    # What this process can import, the other has to find as well: a program may have added to the path by itself.
+    Its standard input is `channel`, through which it notices that the node has exited. It keeps the `inherited`
+    descriptors.
+    """
+    # The child must be able to import the same modules, and the program may have extended sys.path.
     path = os.pathsep.join(os.path.abspath(each) for each in sys.path if each)
     return subprocess.Popen(
         [sys.executable, "-P", str(ENTRY), command],

@@ -1,7 +1,7 @@
-"""The process that does passes of compaction for a node, as `compactors.py` starts it.
+"""The child process that runs log compaction for a node. `compactors.py` starts it.
 
-It imports next to nothing, since what it holds comes on top of the node's own memory. A node that died may have left
-one at work for a moment: a lock on the log's directory keeps two of them off one log.
+It imports very little, because its memory adds to the node's. It may outlive a crashed node for a moment, so a lock on
+the log's directory keeps two processes from compacting one log.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ CHANNEL: Final = 0
 """The standard input is one end of a pair of sockets."""
 NICENESS: Final = 10
 MEMORY_SCORE: Final = 500
-"""Where memory runs out, the kernel is to end this process and not the node."""
+"""When memory runs out, the OOM killer should choose this process rather than the node."""
 
 _REQUESTS: Final = msgspec.msgpack.Decoder(CompactionJob | float)
 
@@ -42,11 +42,11 @@ def main() -> int:
 
 
 def _lower_priority() -> None:
-    # The node says when this ends, also where a signal goes to all processes of a service.
+    # The node decides when this process ends, even if all processes of a service get the signal.
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     os.nice(NICENESS)
-    # Linux weighs sessions first, and what is nice only against others of its own session: this process has one alone.
+    # With autogrouping, a nice value only counts within a session, and this process has its own session.
     with suppress(OSError), open("/proc/self/autogroup", "w", encoding="ascii") as group:
         group.write(str(NICENESS))
     with suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as score:
@@ -101,7 +101,7 @@ def _read(size: int) -> bytes:
     while size:
         data = os.read(CHANNEL, size)
         if not data:
-            # The node is gone. Another may have begun with its files, so nothing is tidied up here.
+            # The node is gone. A new one may already be using its files, so do not clean up.
             os._exit(0)
         parts.append(data)
         size -= len(data)

@@ -1,12 +1,11 @@
-"""Who does passes of compaction for a node: a process beside it.
+"""Runs log compaction in a child process of the node.
 
-Reading gigabytes, record by record, would keep the interpreter from the event loop. So a node starts a process of its
-own for it (`compaction_process.py`), with less claim to processors and memory than the node has. It is told a job, and
-reports each finished segment; what the log makes of that is up to whoever asked. Both ends send frames of MessagePack,
-each behind its length, over a pair of sockets. When the node is gone, by whatever death, the process reads the end of
-its input, and ends.
+Reading gigabytes record by record would starve the event loop of the GIL. So the node starts a child process
+(`compaction_process.py`) with a lower CPU and memory priority. The child receives a job and reports each finished
+segment; the caller swaps the segments into the log. Both ends send length-prefixed MessagePack frames over a socket
+pair. When the node dies, the child reads end of file and exits.
 
-Where files and time are not those of the host, `local_compactor.py` does the same in this process.
+With simulated files and time, `local_compactor.py` does the same in this process.
 
 Counterpart: the threads of LogCleaner.
 """
@@ -30,27 +29,27 @@ if TYPE_CHECKING:
 Report: TypeAlias = Replacement | CompactionResult
 
 COMMAND: Final = "compact-for-node"
-"""What tells the entry to be this process. No user ever types it."""
+"""The internal command that starts the compaction process."""
 
 
 class CompactionError(Exception):
-    """The pass has come to nothing. What it had reported before is finished."""
+    """The compaction pass failed. Segments that it had already reported are complete."""
 
 
 class CompactorDiedError(CompactionError):
-    """Something has ended whoever was doing the pass."""
+    """The compactor was killed during the pass."""
 
 
 class CompactorUnavailableError(CompactionError):
-    """Nobody can be found to do passes, whatever the log."""
+    """No compactor can be started, for any log."""
 
 
 class Compactor(Protocol):
-    """Does passes over logs, one at a time."""
+    """Runs compaction passes, one at a time."""
 
     @property
     def is_gone(self) -> bool:
-        """Whether something has ended it."""
+        """Whether it has died."""
         ...
 
     async def begin(self, job: CompactionJob) -> None: ...
@@ -60,11 +59,11 @@ class Compactor(Protocol):
         ...
 
     def limit(self, bytes_per_second: float) -> None:
-        """Changes how fast the pass may go. Before one has begun, this does nothing."""
+        """Changes the I/O rate limit of the running pass, if there is one."""
         ...
 
     async def end(self) -> None:
-        """Stops everything. When this returns, nothing is at work any more on the files of a pass."""
+        """Stops the compactor. After this returns, it no longer touches the files of a pass."""
         ...
 
 
@@ -113,7 +112,7 @@ class CompactorProcess:
         assert self._process is not None
         code = await self._executor.run(self._process.wait)
         if code >= 0:
-            # It ends by itself only where something that it needs is not there.
+            # It exits by itself only if a dependency is missing.
             return CompactorUnavailableError(
                 f"the process for it has ended with {code}, and its standard error output says why"
             )

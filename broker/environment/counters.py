@@ -1,7 +1,7 @@
-"""What is counted where the work is done: plain integers and lists of integers, read by the metrics page when asked.
+"""Counters and histograms behind the metrics: plain integers, read when the metrics page is requested.
 
-A count costs an addition, a duration a search in a short tuple and an addition. Nothing here knows the names that
-Prometheus sees. Counterpart: BrokerTopicMetrics, RequestMetrics.
+Counting costs one addition; recording a duration adds a search in a short tuple. Prometheus names are defined
+elsewhere. Counterpart: BrokerTopicMetrics, RequestMetrics.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from storage.validation import InvalidRecords
 _SHORTEST_S: Final = 10e-6
 _GROWTH: Final = 1.2
 BOUNDS_S: Final = tuple(_SHORTEST_S * _GROWTH**power for power in range(88))
-"""The upper ends of a duration's buckets, from 10 us to 77 s. One more bucket holds what took longer. A quantile read
-from them is off by a fifth at most, and by a tenth as a rule."""
+"""Upper bounds of the histogram buckets, from 10 us to 77 s, plus an overflow bucket. A quantile computed from them is
+off by 20 % at most, and typically by 10 %."""
 
 
 class DurationHistogram:
-    """Counts durations, by how long they were."""
+    """A histogram of durations."""
 
     __slots__ = ("counts", "sum_s")
 
@@ -38,11 +38,12 @@ class DurationHistogram:
 
 
 class RequestStats:
-    """What is counted of the requests of one API.
+    """Request statistics of one API.
 
-    Times run from when the last byte of a request was received. `queue` lasts until it starts, `local` until its
-    handler has done its part, and `remote` while it then waits for replicas, data or other members. `total` is all of
-    it, until there is an answer. How answers leave is timed for a few (`response_timing.py`)."""
+    Times start when the last byte of a request is received. `queue` lasts until the request starts, `local` until its
+    handler returns, and `remote` while it then waits for replicas, data or other members. `total` lasts until the
+    response is ready. Send times are sampled (`response_timing.py`).
+    """
 
     __slots__ = (
         "by_version",
@@ -60,9 +61,9 @@ class RequestStats:
 
     def __init__(self, versions: int) -> None:
         self.by_version = [0] * versions
-        """How many requests came, by version less the lowest that is served."""
+        """Request counts, indexed by version minus the lowest supported version."""
         self.errors: defaultdict[int, int] = defaultdict(int)
-        """How often answers held each error code, NONE included."""
+        """Occurrences of each error code in responses, including NONE."""
         self.parked = 0
         """How many requests wait now."""
         self.queue = DurationHistogram()
@@ -74,24 +75,23 @@ class RequestStats:
         self.response_queue = DurationHistogram()
         self.response_send = DurationHistogram()
         self.throttled: DurationHistogram | None = None
-        """For how long clients had to pause, if they ever had to."""
+        """Throttle times; None until a client is throttled."""
 
     def throttle(self, duration_s: float) -> None:
-        """Counts a request after which its client has to pause."""
+        """Counts a throttled request."""
         if self.throttled is None:
             self.throttled = DurationHistogram()
         self.throttled.add(duration_s)
 
     def answered(self, received_s: float, started_s: float, now_s: float) -> None:
-        """Counts a request that waited for nothing."""
-        # `DurationHistogram.add`, three times over: calls would cost as much as the work. Of the parts, no sums are
-        # shown.
+        """Counts a request that was answered without waiting."""
+        # `DurationHistogram.add` inlined three times, as calls would double the cost. Only the total keeps a sum.
         total, total_s = self.total, now_s - received_s
         bucket = bisect_left(BOUNDS_S, total_s)
         total.counts[bucket] += 1
         total.sum_s += total_s
         if started_s == received_s:
-            # As nearly always: it was started at once, by one reading of the clock.
+            # The common case: the request started immediately.
             self.queue.counts[0] += 1
             self.local.counts[bucket] += 1
         else:
@@ -99,7 +99,7 @@ class RequestStats:
             self.local.counts[bisect_left(BOUNDS_S, now_s - started_s)] += 1
 
     def waited(self, received_s: float, started_s: float, parked_s: float, now_s: float) -> None:
-        """Counts a request that has waited. Its handler had done its part at `parked_s`."""
+        """Counts a delayed request. Its handler returned at `parked_s`."""
         self.queue.counts[bisect_left(BOUNDS_S, started_s - received_s)] += 1
         self.local.counts[bisect_left(BOUNDS_S, parked_s - started_s)] += 1
         self.remote.counts[bisect_left(BOUNDS_S, now_s - parked_s)] += 1
@@ -107,7 +107,7 @@ class RequestStats:
 
 
 class TopicStats:
-    """What is counted of all partitions of a topic on this broker."""
+    """Statistics of a topic, summed over its partitions on this broker."""
 
     __slots__ = (
         "bytes_in",
@@ -130,7 +130,7 @@ class TopicStats:
         self.bytes_out = 0
         self.bytes_rejected = 0
         self.converted = 0
-        """How many records were packed anew."""
+        """The number of recompressed records."""
         self.replication_bytes_in = 0
         self.replication_bytes_out = 0
         self.total_produce_requests = 0
@@ -138,7 +138,7 @@ class TopicStats:
         self.total_fetch_requests = 0
         self.failed_fetch_requests = 0
         self.invalid_records: dict[InvalidRecords, int] = {}
-        """How many batches were refused, by what was wrong with them."""
+        """The number of rejected batches, by reason."""
 
     def add(self, other: TopicStats) -> None:
         for name in _SUMMED:
@@ -151,14 +151,14 @@ _SUMMED: Final = tuple(name for name in TopicStats.__slots__ if name != "invalid
 
 
 class TopicsStats:
-    """The counts of each topic that this broker hosts a partition of, and the sum over all that there ever were."""
+    """Statistics of each topic hosted on this broker, and the total, which includes removed topics."""
 
     def __init__(self) -> None:
         self.by_name: dict[str, TopicStats] = {}
         self._gone = TopicStats()
 
     def of(self, topic: str) -> TopicStats:
-        """Returns the counts of the topic, which begin now if it is new."""
+        """Returns the statistics of the topic, creating them if needed."""
         stats = self.by_name.get(topic)
         if stats is None:
             stats = self.by_name[topic] = TopicStats()

@@ -1,14 +1,13 @@
-"""A result that comes later, and the words for it.
+"""`Deferred`, a lightweight future with synchronous callbacks, and helpers for futures.
 
-There are two kinds. A future of asyncio hands its result on in another turn of the loop, and each future that waits for
-another costs one more. A `Deferred` hands it on in the very call that brings it: for what many wait for, such as
-fetches. Whoever brings such a result must be ready for what its callbacks do, so it is brought from a callback of the
-loop, never in the middle of something. `AnyFuture` is either of them. `then` is for futures of asyncio, where a turn
-does not matter.
+An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
+A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The setter
+must tolerate anything the callbacks do, so a result is set only at the top of a loop callback, never in the middle of a
+state change. `AnyFuture` is either kind. `then` chains asyncio futures where an extra iteration does not matter.
 
-A request is *parked* when it has had its effect and its answer waits for one of these results
-(`broker/network/server/outcome.py`). What waits at partitions has Kafka's names, `DelayedProduce` and `DelayedFetch`.
-Counterpart: none; DelayedOperation.onComplete.
+A request is *parked* when it has taken effect and its response waits for such a result
+(`broker/network/server/outcome.py`). Requests in Kafka's purgatory keep Kafka's names, `DelayedProduce` and
+`DelayedFetch`. Closest counterpart: DelayedOperation.onComplete.
 """
 
 from __future__ import annotations
@@ -36,9 +35,7 @@ class Deferred(Generic[T]):
         self._result: Any = None
 
     def map(self, make: Callable[[T], Any]) -> Deferred[Any]:
-        """Has `make` turn the result into another, or into an exception.
-
-        It may be called once, while there is no result."""
+        """Transforms the result with `make`, which may raise. Call this at most once, before the result is set."""
         assert self._make is None and not self._is_done
         self._make = make
         return self
@@ -66,7 +63,7 @@ class Deferred(Generic[T]):
         self._finish()
 
     def give(self, result: T) -> None:
-        """Sets the result, unless there is one already or it was given up."""
+        """Sets the result, unless this is already done or cancelled."""
         if not self._is_done:
             self.set_result(result)
 
@@ -75,7 +72,7 @@ class Deferred(Generic[T]):
         self._finish()
 
     def take_over(self, done: asyncio.Future[T]) -> None:
-        """Has the outcome of a future that is done, unless this has one already."""
+        """Copies the outcome of a completed future, unless this is already done."""
         if self._is_done:
             return
         if done.cancelled():
@@ -143,8 +140,8 @@ def then(future: asyncio.Future[T], make: Callable[[T], R]) -> asyncio.Future[R]
         if done.cancelled():
             result.cancel()
             return
-        # This asks for the exception even if nobody waits any more, because asyncio logs those that nobody has asked
-        # for. That a `gather` was cancelled is one of them.
+        # Retrieve the exception even if no caller waits any more: asyncio logs unretrieved exceptions, including the
+        # cancellation of a `gather`.
         error = done.exception()
         if result.done():
             return
@@ -169,7 +166,7 @@ def then(future: asyncio.Future[T], make: Callable[[T], R]) -> asyncio.Future[R]
 
 
 async def all_done(results: Iterable[AnyFuture]) -> None:
-    """Waits until all results are there, whatever they are."""
+    """Waits until all futures are done, successfully or not."""
     for result in results:
         await _done(result)
 

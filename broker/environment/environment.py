@@ -1,13 +1,13 @@
-"""The world as a node sees it: clock, randomness, files, threads and processes, each behind a small Protocol.
+"""A node's access to the outside world: clock, randomness, files, threads and processes, each behind a small Protocol.
 
-No other part of a node reads a clock, draws a random number, or starts a thread or a process. The parts receive an
-`Environment`, so the simulator can replace all of it, and a run from a seed replays exactly. The event loop is the
-network and owns timers. The command around a node is not simulated, and has threads and clocks of its own: for its
-output (`output.py`), for the nodes of `--processes`, and in Kafka's commands.
+No other part of a node reads a clock, generates a random number, or starts a thread or process. They all receive an
+`Environment`, so the simulator can replace it and replay a run exactly from its seed. The event loop provides the
+network and timers. The command around a node is not simulated and has its own threads and clocks: for its output
+(`output.py`), for `--processes`, and in Kafka's commands.
 
-Durations come from `monotonic()`, in seconds; only what is stored or shown (record timestamps, checkpoints of wall
-time) comes from `wall_ms()`. What may block (sync, cold reads, opening and deleting files) goes through an
-`Executor`. Each of its lanes has threads of its own, one as a rule, so a disk that hangs holds up nothing but its lane.
+Durations come from `monotonic()`, in seconds; `wall_ms()` is only for times that are stored or shown. Blocking calls
+(fsync, uncached reads, opening and deleting files) go through an `Executor`. Each executor *lane* has its own threads,
+usually one, so a hung disk blocks only its lane.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Clock(Protocol):
         ...
 
     def wall_ms(self) -> int:
-        """Returns milliseconds since 1970, as the host believes. It may jump."""
+        """Returns the host's wall clock time in milliseconds since 1970. It may jump."""
         ...
 
 
@@ -66,7 +66,7 @@ class Executor(Protocol):
         ...
 
     def close(self) -> None:
-        """Waits for what runs, and drops what has not begun."""
+        """Waits for running calls and drops queued ones."""
         ...
 
 
@@ -88,7 +88,7 @@ class Environment(NamedTuple):
     files: Files
     executor: Executor
     new_compactor: Callable[[Environment], Compactor] = _local_compactor
-    """Makes somebody to do passes of compaction in this environment."""
+    """Creates a log compactor for this environment."""
 
 
 class SystemClock:
@@ -99,14 +99,15 @@ class SystemClock:
 
 
 def thread_cpu_s() -> float:
-    """Returns how many seconds of processor time this thread has used."""
+    """Returns the CPU time of this thread in seconds."""
     return time.thread_time()
 
 
 def disk_bytes() -> dict[str, int]:
-    """Returns how many bytes this process has had read from and written to disks since it started.
+    """Returns the disk I/O of this process since its start, in bytes.
 
-    The keys are `read_bytes` and `write_bytes`. The result is empty where the system does not say."""
+    The keys are `read_bytes` and `write_bytes`. The result is empty if the system does not report it.
+    """
     try:
         with open("/proc/self/io", encoding="ascii") as lines:
             counts = dict(line.split(": ") for line in lines)
@@ -117,7 +118,7 @@ def disk_bytes() -> dict[str, int]:
 
 class _ThreadFiles(threading.local):
     def __init__(self) -> None:
-        """Opens the file of the thread that asks. Python calls this once for each thread."""
+        """Opens the calling thread's file. Python calls this once per thread."""
         self.schedstat: io.FileIO | None = None
         with suppress(OSError):
             self.schedstat = io.FileIO("/proc/thread-self/schedstat")
@@ -127,9 +128,11 @@ _thread_files = _ThreadFiles()
 
 
 def thread_run_queue_wait_s() -> float:
-    """Returns for how many seconds this thread has been ready to run and had no processor.
+    """Returns the seconds that this thread has spent runnable but waiting for a CPU; 0 if the system does not report
+    it.
 
-    It is 0 where the system does not say. A write that took long without this had a slow disk, not a busy host."""
+    This distinguishes a slow disk from a busy host as the cause of a slow write.
+    """
     file = _thread_files.schedstat
     return int(os.pread(file.fileno(), 64, 0).split()[1]) / 1e9 if file is not None else 0.0
 

@@ -1,7 +1,8 @@
-"""How often an answer holds which error code: found where the class of the response has such fields, at any depth.
+"""Counts the error codes in a response, at any depth.
 
-NONE counts too, as in Apache Kafka: one for each topic, partition or group that an answer tells of. The function for a
-class is generated, as those that encode it are: it runs for every answer. Counterpart: AbstractResponse.errorCounts.
+As in Apache Kafka, NONE counts too, once per topic, partition or group in the response. The counting function of each
+response class is generated, like its encoder, because it runs for every response. Counterpart:
+AbstractResponse.errorCounts.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The error whose text is meant for whoever starts the node."""
+"""The error for a failed start."""
 
 from __future__ import annotations
 
 
 class StartupError(Exception):
-    """The node cannot start. The text is a sentence for its operator, with the cure where there is one."""
+    """The node cannot start. The message addresses the operator, and names the fix if there is one."""

@@ -1,7 +1,7 @@
-"""A stretch of a log's file on its way to a client: read piece by piece while it is sent, never as a whole.
+"""A byte range of a log file that is read in chunks while it is sent to a client.
 
-Stands in a response's `records` field in place of bytes; its length is known, its bytes are fetched when the socket
-takes them. So a client that asks for 50 MB and does not read costs one piece of memory.
+It replaces the bytes in a response's `records` field. Its length is known, but its bytes are read only as the socket
+accepts them. So a client that requests 50 MB and does not read costs one chunk of memory.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class FileRange:
     __slots__ = ("disk", "file", "position", "size")
 
     def __init__(self, file: ReadableFile, position: int, size: int, disk: str = "") -> None:
-        """`disk` names the log directory that is waited for where the range is not in memory."""
+        """`disk` names the log directory whose threads read the range if it is not in the page cache."""
         self.file = file
         self.position = position
         self.size = size
@@ -37,18 +37,18 @@ class FileRange:
         return self.size
 
     def send_cached(self, socket: int, head: Buffer, offset: int, size: int) -> int:
-        """Sends `head`, and then `size` bytes at `offset` of the range, and returns how many bytes were sent.
+        """Sends `head` and then `size` bytes at `offset` with sendfile. Returns the number of bytes sent.
 
-        The socket must not block. The bytes of the file are not copied. It sends only what the socket takes and the
-        page cache has. It returns 0 also where this cannot be done, or the peer is gone, as the next write will
-        tell."""
+        The socket must be non-blocking. Only cached bytes that the socket accepts are sent. Returns 0 also if sendfile
+        is unavailable or the peer is gone; the next write reports the latter.
+        """
         file = self.file.fileno()
         if send_cached is None or file < 0:
             return 0
         return send_cached(socket, head, file, self.position + offset, size)
 
     def read_nowait(self, offset: int, size: int) -> Buffer | None:
-        """Returns `size` bytes at `offset` of the range, or None where the disk would have to be waited for."""
+        """Returns `size` bytes at `offset` of the range, or None if the read would block on the disk."""
         return self.file.pread_nowait(size, self.position + offset)
 
     def read(self, offset: int, size: int) -> Buffer:

@@ -1,7 +1,7 @@
-"""Imports of much at once, without the garbage collector in between.
+"""Pauses the garbage collector during large imports.
 
-What an import makes stays as long as the process. The collector, which runs every few hundred new objects, would look
-for garbage there over and over and find none: that is a tenth of the time a node takes to start.
+Objects created by an import live as long as the process. The collector, which runs every few hundred allocations, would
+scan them repeatedly in vain, costing a tenth of a node's start time.
 """
 
 from __future__ import annotations
@@ -13,9 +13,10 @@ from contextlib import contextmanager
 
 @contextmanager
 def without_collection() -> Iterator[None]:
-    """Runs its block without the garbage collector, which never looks at anything that exists at the end.
+    """Runs its block without the garbage collector, and then freezes all existing objects.
 
-    Only the owner of the process may use it."""
+    Only the owner of the process may use it.
+    """
     gc.disable()
     try:
         yield

@@ -15,29 +15,29 @@ import sys
 from typing import Final
 
 NEW: Final = 3_000
-"""How many new objects there are until the collector looks at them. By default it does so twice in a request for 100
-partitions, and requests leave next to no garbage."""
+"""The threshold for collecting young objects. With the default, a request for 100 partitions triggers two collections,
+although requests leave almost no garbage."""
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""How many old objects are looked at again. That takes a millisecond or two."""
+"""The number of old objects that are scanned again, which takes a millisecond or two."""
 FULL_LOOK_S: Final = 600.0
 MANY: Final = 10_000
-"""More new objects are left alone at once. To look at them takes too long, and most belong to an answer under way."""
+"""More young objects than this are frozen unscanned: a scan would take too long, and most belong to a response in
+progress."""
 MUCH: Final = 5_000
 """So many more blocks of memory are worth a periodic collection. Most blocks have fewer than 100 bytes."""
 TOO_MUCH: Final = 3_000_000
-"""So many more are worth a look at any time."""
+"""The growth that justifies a full collection at any time."""
 
 
 class GcScheduler:
-    """What the owner of the process has in place of Python's own collection of old objects, as long as the loop
-    runs."""
+    """Replaces Python's own full collections while the loop runs. Only the owner of the process may use it."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._is_due = False
         self._known = blocks_in_use()
-        """How much memory was in use after the last look at everything."""
+        """Memory in use after the last full collection."""
 
     def start(self) -> None:
         gc.set_threshold(NEW, NEVER, NEVER)
@@ -45,7 +45,7 @@ class GcScheduler:
         self._loop.call_later(FULL_LOOK_S, self._look_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
-        """Is called in the middle of anything, and on any thread."""
+        """A GC callback: it can run at any point and on any thread."""
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
             self._loop.call_soon_threadsafe(self._look_at_old)
@@ -71,13 +71,14 @@ class GcScheduler:
 
 
 def count_objects() -> int:
-    """Counts the objects that the collector looks at, in one call, so no other thread runs while their list exists.
+    """Counts the objects tracked by the collector, in one call, so no other thread runs while their list exists.
 
-    The list refers to tuples that other threads are still building, and Python fails to resize such a tuple."""
+    The list refers to tuples that other threads are still building, and Python fails to resize such a tuple.
+    """
     return next(map(len, iter(gc.get_objects, None)))
 
 
 def blocks_in_use() -> int:
-    """Counts blocks of memory in a fraction of a millisecond. An allocator that does not know them is asked for objects
-    that are left alone."""
+    """Counts allocated memory blocks in well under a millisecond. If the allocator cannot, counts frozen objects
+    instead."""
     return sys.getallocatedblocks() or gc.get_freeze_count()

@@ -1,4 +1,4 @@
-"""Passes of compaction in the node's own process: for a node whose files and time are simulated, or kept in memory."""
+"""Runs log compaction in the node's own process, for nodes with simulated or in-memory files and time."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class LocalCompactor:
-    """Does passes by calls of the node's executor, with the node's files, each up to the next moment to stop."""
+    """Runs a pass on the node's executor with the node's files, one interruptible step per call."""
 
     def __init__(self, environment: Environment) -> None:
         self._files = environment.files

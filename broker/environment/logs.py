@@ -1,11 +1,11 @@
-"""Logs for people: one line an event, a level for each subsystem, nothing from a client that could forge a line.
+"""Logging setup: one line per event, a level per subsystem, and protection against log injection.
 
     2026-07-14 09:12:44.218 INFO  raft         became leader of epoch 3
     ^ local time            ^ level ^ subsystem
 
-Modules log through `logging.getLogger(__name__)`; the subsystem is the package that speaks (`SUBSYSTEMS`). Control
-characters in a message come out escaped, so names that clients choose cannot end a line. A traceback follows its line,
-indented. `--log-format json` writes one object a line instead. Counterpart: `log4j2.yaml`.
+Modules log through `logging.getLogger(__name__)`; the subsystem is derived from the package (`SUBSYSTEMS`). Control
+characters in a message are escaped, so names that clients choose cannot end a line. A traceback follows its line,
+indented. `--log-format json` writes one JSON object per line instead. Counterpart: `log4j2.yaml`.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from broker.environment.output import NonBlockingOutput
 from client.escaping import escape
 from config.definition import ConfigError
 
-# Subsystem -> the packages that speak for it; the most specific package wins. What was refused to whom goes to a log of
-# Kafka's name, so that levels are set as in its manuals.
+# Subsystem -> its packages; the most specific package wins. Authorization denials use Kafka's logger name, so that
+# Kafka's instructions for setting levels apply.
 SUBSYSTEMS: Final = {
     "config": ("config",),
     "controller": ("broker.controller",),
@@ -47,7 +47,7 @@ LEVELS: Final = {
 LEVEL_VARIABLE: Final = "BARNABAS_LOG_LEVEL"
 ROOT: Final = ""
 
-# Of the process, as the loggers are: the levels of the subsystems that do not follow ROOT.
+# The levels of subsystems that do not follow ROOT. Global, like the loggers.
 _own_levels: dict[str, int] = {}
 
 _SYNONYMS = {"warn": "warning", "trace": "debug", "fatal": "error"}
@@ -76,7 +76,7 @@ def parse_levels(texts: Iterable[str]) -> dict[str, int]:
 def configure(
     levels: dict[str, int], *, as_json: bool = False, stream: TextIO | NonBlockingOutput | None = None
 ) -> None:
-    """Sets logging up, in place of what was set up before."""
+    """Configures logging, replacing any earlier configuration."""
     handler = logging.StreamHandler(stream or sys.stderr)
     handler.setFormatter(JsonFormatter() if as_json else LineFormatter())
     if isinstance(handler.stream, NonBlockingOutput):
@@ -90,7 +90,7 @@ def configure(
 
 
 def gap_line(writer: logging.Handler | logging.Formatter) -> Callable[[int], str]:
-    """Returns a function that makes the line for so many lines that were left out. `writer` gives it its form."""
+    """Returns a function that formats the notice about dropped log lines, in the format of `writer`."""
 
     def line(count: int) -> str:
         message = "%d line(s) of this log are missing here: they could not be written in time"
@@ -120,7 +120,7 @@ def level_of(subsystem: str) -> int:
 
 
 def _apply_levels() -> None:
-    # Each gets its level outright: `broker.network.server` must not inherit that of `broker`, which is the node's.
+    # Set each level explicitly: `broker.network.server` must not inherit the node's level from `broker`.
     for subsystem, packages in SUBSYSTEMS.items():
         for package in packages:
             logging.getLogger(package).setLevel(level_of(subsystem))

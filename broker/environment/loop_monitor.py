@@ -1,7 +1,7 @@
-"""How busy the event loop is, and how late: a timer that rings four times a second, and notes when it really rings.
+"""Measures the event loop's lag and idle ratio with a timer that fires four times per second.
 
-`lag` holds how late the timer rang: what any callback may have had to wait. `idle` is the share of time that the loop's
-thread did not use the processor, averaged over a minute as Kafka's meters are: here one thread does the work of
+`lag` records how late the timer fired, which is how long any callback may have waited. `idle` is the fraction of time
+in which the loop's thread used no CPU, averaged over a minute like Kafka's meters. This one thread does the work of
 Kafka's network and request handler threads.
 """
 

@@ -1,10 +1,10 @@
-"""What this process says, on its standard output and standard error: written by a thread that nobody waits for.
+"""Non-blocking standard output and standard error, written by a background thread.
 
-Whoever reads it may stop to: Ctrl-S in a terminal, `| less`, a log collector that hangs, a full disk, a reader that is
-gone. A node that waited for them would stand still for all its clients. So lines wait here, in bounded memory; those
-that find no room are left out, and a line in their place says how many. What is written is whole and in order.
+The reader may stall: Ctrl-S in a terminal, `| less`, a hung log collector, a full disk. A node that waited for it would
+stall all its clients. So lines are queued in a bounded buffer. On overflow they are dropped, and a notice says how
+many. Written lines are complete and in order.
 
-Like processes.py this belongs to the command, not to the node, and has no part in simulations: its thread is its own.
+Like processes.py, this belongs to the command rather than the node. It is not simulated and has its own thread.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ WAITING_BYTES_MAX: Final = 1 << 20
 PIECE_BYTES: Final = 1 << 16
 RETRY_S: Final = 1.0
 PATIENCE_S: Final = 2.0
-"""How long a process that ends waits for a reader that takes nothing."""
+"""How long an exiting process waits for a stalled reader."""
 
 
 class NonBlockingOutput(io.TextIOBase):
@@ -32,7 +32,7 @@ class NonBlockingOutput(io.TextIOBase):
 
     def __init__(self, fd: int) -> None:
         self.tell_gap: Callable[[int], str] = _format_gap
-        """Makes the line that stands for so many that were left out."""
+        """Formats the notice about dropped lines."""
         self._fd = fd
         self._changed = threading.Condition()
         self._unfinished = ""
@@ -42,12 +42,12 @@ class NonBlockingOutput(io.TextIOBase):
         self._left_out = 0
         self._written_bytes = 0
         self._is_refused = False
-        """Whether the last write failed, so that there is nobody to wait for."""
+        """Whether the last write failed, in which case draining does not wait."""
         self._is_stopped = False
         self._thread = threading.Thread(target=self._run, name="output", daemon=True)
         self._thread.start()
 
-    # For whoever speaks.
+    # The TextIO interface.
 
     @property
     def encoding(self) -> str:  # type: ignore[override]
@@ -70,7 +70,7 @@ class NonBlockingOutput(io.TextIOBase):
         return len(text)
 
     def drain(self, patience_s: float = PATIENCE_S) -> None:
-        """Waits until all is written, as long as somebody takes it."""
+        """Waits until everything is written, as long as the reader makes progress."""
         with self._changed:
             if self._unfinished:
                 self._add(self._unfinished.encode(errors="backslashreplace"))
@@ -81,17 +81,17 @@ class NonBlockingOutput(io.TextIOBase):
                 self._changed.wait_for(lambda: not self._waiting_bytes or self._is_refused, patience_s)
 
     def stop(self) -> None:
-        """Ends the thread, whatever is still unwritten.
+        """Stops the thread and discards unwritten lines.
 
-        Whoever closes the descriptor must call this first: the thread would go on writing to the number, and so to the
-        next file that gets it."""
+        Call this before closing the descriptor, or the thread would write to the next file that reuses its number.
+        """
         with self._changed:
             self._is_stopped = True
             self._changed.notify_all()
         self._thread.join()
 
     def _add(self, lines: bytes) -> None:
-        # A gap ends only when everything before it is written, so that there are few of them.
+        # Keep dropping until the buffer is empty, so that there are few gaps.
         if self._left_out or self._waiting_bytes + len(lines) > max(WAITING_BYTES_MAX, len(lines)):
             self._left_out += lines.count(b"\n")
             return
@@ -124,13 +124,13 @@ class NonBlockingOutput(io.TextIOBase):
             try:
                 count = os.write(self._fd, piece[done:])
             except BlockingIOError:
-                # Another process that shares the terminal has made it one that does not wait.
+                # Another process that shares the terminal has made it non-blocking.
                 select.select((), (self._fd,), (), RETRY_S)
                 continue
             except OSError as error:
                 self._set_refused(True)
                 if error.errno == errno.EPIPE:
-                    # Nobody has the beginning of this line any more.
+                    # The beginning of this line is lost.
                     done = piece.rfind(b"\n", 0, done) + 1
                 with self._changed:
                     self._changed.wait_for(lambda: self._is_stopped, RETRY_S)
@@ -154,9 +154,7 @@ _outputs: list[NonBlockingOutput] = []
 
 
 def take_over() -> None:
-    """Replaces `sys.stdout` and `sys.stderr` with streams that never wait.
-
-    A stream that somebody else has put in their place stays."""
+    """Replaces `sys.stdout` and `sys.stderr` with non-blocking streams, unless they have been replaced already."""
     _open_standard_descriptors()
     for name, fd in (("stdout", 1), ("stderr", 2)):
         stream = getattr(sys, name)
@@ -175,16 +173,16 @@ def take_over() -> None:
 
 
 def drain(patience_s: float = PATIENCE_S) -> None:
-    """Waits for all output, where a process leaves without the interpreter's end."""
+    """Flushes all output, for a process that exits without interpreter shutdown."""
     for output in _outputs:
         output.drain(patience_s)
 
 
 def _open_standard_descriptors() -> None:
-    """Opens those of the three standard descriptors that are closed.
+    """Opens any of the three standard descriptors that is closed.
 
-    Else the next file that is opened, a segment perhaps, would get the number, and what the process says would be
-    written there."""
+    Otherwise the next opened file, perhaps a segment, would get its number, and log output would be written into it.
+    """
     while (fd := os.open(os.devnull, os.O_RDWR)) <= 2:
         os.set_inheritable(fd, True)
     os.close(fd)

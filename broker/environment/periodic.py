@@ -1,7 +1,7 @@
-"""Jobs that a node does again and again: each in its own rhythm, one run at a time, never two of one job at once.
+"""The scheduler for a node's periodic jobs. Each job has its own interval, and its runs never overlap.
 
-A run that fails is logged, and the next one comes all the same. An interval of 0 or less means a single run, as
-KafkaScheduler has it, the counterpart.
+A failed run is logged and does not stop the job. An interval of 0 or less means a single run. Counterpart:
+KafkaScheduler.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class PeriodicJobs:
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self, name: str, interval_s: float, job: Job, *, delay_s: float | None = None) -> None:
-        """Runs the job again and again. The first run comes after `delay_s`, or else after the interval."""
+        """Runs the job periodically. The first run is after `delay_s`, or by default after one interval."""
         interval_s = min(interval_s, INTERVAL_MAX_S)
         first_s = max(interval_s, 0.0) if delay_s is None else min(delay_s, INTERVAL_MAX_S)
         self._tasks.append(asyncio.get_running_loop().create_task(_repeat(name, first_s, interval_s, job), name=name))

@@ -1,7 +1,7 @@
-"""Measures how long answers take to leave once they are there, for one request in 64. Kafka samples, too.
+"""Measures the queue time and send time of responses, sampling one request in 64. Kafka samples too.
 
-A timer asks at growing intervals, so that the way of an answer through its connection carries nothing for it.
-Counterpart: ResponseQueueTimeMs and ResponseSendTimeMs of RequestMetrics.
+A timer polls at growing intervals, so the connection's send path has no overhead. Counterpart: ResponseQueueTimeMs and
+ResponseSendTimeMs of RequestMetrics.
 """
 
 from __future__ import annotations
@@ -12,22 +12,21 @@ from typing import Final, Protocol
 from broker.environment.counters import RequestStats
 
 FOLLOWED: Final = 64
-"""One request in so many is followed."""
+"""One in this many requests is sampled."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
-"""The next look comes after an eighth of the time that it has taken so far. So it is no less exact than the buckets of
-the durations."""
+"""The next poll comes after an eighth of the elapsed time, which is at least as precise as the histogram buckets."""
 
 
 class TimedConnection(Protocol):
-    """What is needed of a connection. The answers that have to wait for others stand in line."""
+    """The part of a connection that the timer needs. Responses that wait for earlier ones are queued."""
 
     @property
     def is_open(self) -> bool: ...
 
     @property
     def responses_sent(self) -> int:
-        """How many answers have left the line."""
+        """The number of responses that have left the queue."""
         ...
 
     @property
@@ -38,15 +37,15 @@ class TimedConnection(Protocol):
 
 
 class ResponseSendTimer:
-    """Measures how long one answer takes to leave. It is ready now, or its request is about to be answered."""
+    """Measures how long one response takes to send. The response is ready, or about to be."""
 
     __slots__ = ("_handed_s", "_loop", "_place", "_ready_s", "_sender", "_stats")
 
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """`place` is the answer's number in line, if it has one already. By default it is the next one, or none if
-        nobody waits."""
+        """`place` is the response's number in the queue, if it has one. The default is the next number, or none if the
+        queue is empty."""
         self._sender = sender
         self._stats = stats
         self._loop = loop

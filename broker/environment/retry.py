@@ -1,4 +1,4 @@
-"""Something that is tried again until it succeeds: with pauses that grow, and told in the log now and then."""
+"""Exponential backoff for an operation that is retried until it succeeds, with rate-limited logging."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raft.peer_errors import PeerErrorLog
 
 class RetryBackoff:
     def __init__(self, log: logging.Logger, what: str, *, first_s: float, longest_s: float) -> None:
-        """`what` names what is tried, such as "the registration of controller 1"."""
+        """`what` names the operation, such as "the registration of controller 1"."""
         self._what = what
         self._first_s = first_s
         self._longest_s = longest_s
@@ -18,7 +18,7 @@ class RetryBackoff:
         self._failures = 0
 
     def failed(self, cause: object) -> float:
-        """Says that a try has failed, and returns how long to wait before the next."""
+        """Records a failed attempt, and returns the delay before the next one."""
         self._peer_errors.report(self, self._what, f"fails: {cause}")
         self._failures += 1
         return min(self._first_s * 2.0 ** min(self._failures - 1, 30), self._longest_s)

@@ -1,7 +1,7 @@
-"""Sums over the last moments: what was counted is kept in samples, which are dropped when their time is over.
+"""A sum over a sliding time window, kept as samples that expire.
 
-Whoever makes a rate of them decides by what time to divide. Any unit of time will do, if it is always the same.
-Counterpart: SampledStat, WindowedSum.
+To compute a rate, the caller chooses the divisor. Any time unit works if it is used consistently. Counterpart:
+SampledStat, WindowedSum.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class WindowedSum:
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum
         if not samples:
-            self.total = 0.0  # also what rounding has left
+            self.total = 0.0  # also clears rounding errors
 
     def elapsed(self, now: float) -> float:
         """Returns how long ago the oldest sample began."""

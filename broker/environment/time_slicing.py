@@ -1,5 +1,4 @@
-"""Work in portions: what belongs to one log directory goes to its own threads, a slice at a time, and what takes long
-on the loop lets others have their turn."""
+"""Time slicing and batching: splits long work so that it does not block the event loop or an executor lane."""
 
 from __future__ import annotations
 
@@ -14,16 +13,16 @@ K = TypeVar("K", bound=Hashable)
 
 
 class Clock(Protocol):
-    """What is needed here of the node's clock."""
+    """The part of the node's clock that time slicing needs."""
 
     @property
     def monotonic(self) -> Callable[[], float]: ...
 
 
 SLICE_S: Final = 0.002
-"""For how long work goes on before others have their turn."""
+"""How long work may run before it yields to the event loop."""
 SHORTEST_SLICE_S: Final = 0.0005
-"""What is left to work that goes on in a turn of the loop in which other work has had a slice."""
+"""The minimum slice, for work that runs in a loop iteration whose slice other work has used up."""
 STEPS_BETWEEN_CLOCK_READS: Final = 8
 
 
@@ -42,19 +41,19 @@ def slices(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
 
 
 def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Does the same for what is no sequence. To make one of 50,000 items would take long by itself."""
+    """Like `slices`, for any iterable. Building a list of 50,000 items first would itself take too long."""
     left = iter(items)
     while some := list(islice(left, size)):
         yield some
 
 
 _began_s: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()
-"""When the first slice of the present turn began, by loop."""
+"""The start of the first slice in the current iteration, per event loop."""
 
 
 def slice_end_s(clock: Clock) -> float:
-    """Returns until when work may go on that begins a slice now. Much work may go on in one turn of the loop, which is
-    not to become longer for that: all of it shares one slice, as far as that goes."""
+    """Returns the deadline of a slice that begins now. All work in one loop iteration shares one slice as far as
+    possible, so that the iteration stays short."""
     loop, now_s = asyncio.get_running_loop(), clock.monotonic()
     began_s = _began_s.get(loop)
     if began_s is None:
@@ -64,14 +63,14 @@ def slice_end_s(clock: Clock) -> float:
 
 
 def is_slice_used_up(clock: Clock) -> bool:
-    """Whether the present turn of the loop has had its slice, so that new work had better begin in the next one."""
+    """Whether this loop iteration has used up its slice, so that new work should start in the next one."""
     began_s = _began_s.get(asyncio.get_running_loop())
     return began_s is not None and clock.monotonic() >= began_s + SLICE_S
 
 
 def work_on(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
-    """Goes on with work that yields wherever it can be interrupted, until it is done or the time has come. Returns
-    whether it is done."""
+    """Runs a generator, which yields wherever it can be interrupted, until it ends or `end_s`. Returns whether it
+    ended."""
     for number, _ in enumerate(steps, 1):
         if number % STEPS_BETWEEN_CLOCK_READS == 0 and clock.monotonic() >= end_s:
             return False
@@ -79,7 +78,7 @@ def work_on(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
 
 
 def done(steps: Generator[None, None, T]) -> T:
-    """Does such work at a stretch, and returns its result."""
+    """Runs such a generator to completion without pausing, and returns its result."""
     while True:
         try:
             next(steps)
@@ -89,7 +88,7 @@ def done(steps: Generator[None, None, T]) -> T:
 
 
 async def in_slices(steps: Iterator[None], clock: Clock) -> None:
-    """Does such work, and lets others run in between."""
+    """Runs such a generator, yielding to the event loop between slices."""
     while not work_on(steps, clock, slice_end_s(clock)):
         await asyncio.sleep(0)
 
@@ -106,7 +105,7 @@ async def result_of(steps: Generator[None, None, T], clock: Clock) -> T:
 
 
 class TimeSlicer:
-    """Lets other tasks run when this one has had its time."""
+    """Yields to the event loop when the current task has used up its slice."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

@@ -3,6 +3,6 @@
     committed batch -> loader.py -> delta.py -> image.py -> publishers, in one fixed order (publishers.py)
 
 Every node keeps the same image. The controller decides on a speculative image: the committed one and everything that it
-has appended. A snapshot is one more delta, which also removes what it does not name. A single node runs the same code
-with a quorum of one.
+has appended. A snapshot is one more delta, which also removes everything that it does not contain. A single node runs
+the same code with a quorum of one.
 """

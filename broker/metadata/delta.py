@@ -107,8 +107,8 @@ class MetadataDelta:
         replay(self, record)
 
     def finish_snapshot(self) -> None:
-        """Removes what the snapshot did not name. A snapshot has no record of producer ids only if none was ever
-        given."""
+        """Removes everything that the snapshot did not contain. A snapshot lacks a producer id record only if no id was
+        ever allocated."""
         self.features().changes.finish_snapshot()
         self.cluster().brokers.finish_snapshot()
         self.cluster().controllers.finish_snapshot()

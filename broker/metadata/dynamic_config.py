@@ -1,8 +1,7 @@
-"""The configuration in force: the node's file, and above it what the metadata says for all brokers and for this one.
+"""The effective configuration: the node's file, overridden by dynamic cluster-wide and per-broker settings.
 
-This is a publisher. When the dynamic part changes, new layers replace the old ones, and the listeners are called in the
-order in which they registered. Settings of topics are not kept here: whoever needs them resolves a topic's overrides
-against the layers.
+This is a publisher. When the dynamic part changes, new layers replace the old ones, and listeners are called in
+registration order. Topic settings are not kept here: callers resolve a topic's overrides against the layers.
 
 Counterpart: DynamicBrokerConfig (KIP-226), DynamicConfigPublisher.
 """
@@ -82,7 +81,7 @@ class DynamicConfig:
             listener(self.layers)
 
     def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
-        """Warns of settings from a time with wider bounds. DescribeConfigs shows them as they are stored."""
+        """Warns of values that were stored while the bounds were wider. DescribeConfigs shows them as stored."""
         for name, value in self.layers.capped_in_group(overrides).items():
             logger.warning(
                 "group %s: %s=%s is beyond this node's bounds, so %d counts", group_id, name, overrides[name], value

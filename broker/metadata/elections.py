@@ -21,7 +21,7 @@ class ElectionCounts:
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if self._is_first or delta.topics_delta is None:
-            self._is_first = False  # What happened before this process began is not counted.
+            self._is_first = False  # Events from before this process started are not counted.
             return
         for topic in delta.topics_delta.changed.values():
             for partition_id, after in topic.partition_changes.items():

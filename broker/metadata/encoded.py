@@ -1,5 +1,4 @@
-"""Answers that are encoded before they are sent, because they can be sent again, or take too long to be encoded at
-once."""
+"""Responses that are encoded ahead of sending, because they are cached or too large to encode in one step."""
 
 from __future__ import annotations
 
@@ -50,7 +49,7 @@ class LongResponse:
         self._errors_of_fields = dict(self._errors)
 
     async def add(self, part: Message, count: int) -> None:
-        """Adds a response with the next `count` elements, and lets others have their turn."""
+        """Adds a response with the next `count` elements, and yields to the event loop."""
         pieces: list[Buffer] = []
         await in_slices(encode_in_steps(part, self._version, pieces), self._clock)
         body = b"".join(pieces)
@@ -77,7 +76,7 @@ async def answered_in_parts(
     version: int,
     clock: Clock,
 ) -> EncodedResponse:
-    """Makes the elements of a long response, and encodes them, some in each turn of the loop."""
+    """Builds and encodes a long response over several loop iterations."""
     answer = LongResponse(response_of([]), version, clock)
     for some in portions(things, THINGS_AT_ONCE):
         elements = elements_of(some)

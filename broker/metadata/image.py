@@ -1,9 +1,8 @@
-"""The metadata image: all that the committed metadata log says, as one immutable value.
+"""The metadata image: the state of the committed metadata log as one immutable value.
 
-An image never changes. A delta makes the next one, which shares every part, topic and registration that did not change;
-only the dictionaries on the way to a change are copied. So whoever holds an image has one consistent state for as long
-as they like. An image can be written as records (image_records.py), of which an equal image can be made: that is a
-snapshot.
+A delta produces the next image, which shares every unchanged part, topic and registration; only the dictionaries on the
+path to a change are copied. So an image is a consistent view for as long as it is held. A snapshot is an image written
+as records (image_records.py), from which an equal image can be rebuilt.
 
 Counterpart: MetadataImage and its parts.
 """
@@ -100,8 +99,7 @@ class ClusterImage(msgspec.Struct, frozen=True):
 
 
 class TopicImage(msgspec.Struct, frozen=True, gc=False):
-    """`gc=False`, as for its partitions: so the garbage collector passes over all that images say of topics, and
-    collections take no longer where there are more of them."""
+    """`gc=False`, as for its partitions, so that garbage collections do not slow down with the number of topics."""
 
     name: str
     id: Uuid
@@ -139,7 +137,7 @@ class ConfigsImage(msgspec.Struct, frozen=True):
 
 
 USER, CLIENT_ID, IP = "user", "client-id", "ip"
-"""What quotas may be set by."""
+"""The entity types of quotas."""
 
 # (entity type, entity name), sorted by type. None as a name stands for the default of the type.
 QuotaEntity = tuple[tuple[str, str | None], ...]

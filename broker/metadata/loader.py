@@ -141,7 +141,7 @@ class MetadataLoader:
 
     @property
     def is_at_rest(self) -> bool:
-        """Whether all that has come was replayed and, unless a transaction is open, published."""
+        """Whether all received batches are replayed and, unless a transaction is open, published."""
         return not self._is_working
 
     @property
@@ -150,13 +150,13 @@ class MetadataLoader:
         return self._transaction_offset
 
     def install(self, *publishers: Publisher) -> None:
-        """Adds publishers behind those that are there. They are told of everything from now on, in this order. Those
-        that are installed in one turn of the event loop get their first publish together."""
+        """Appends publishers, which receive all further changes in this order. Publishers installed in the same loop
+        iteration get their first publish together."""
         self._new_publishers += publishers
         asyncio.get_running_loop().call_soon(self._work)
 
     def add_rest_listener(self, listener: Callable[[], None]) -> None:
-        """Has the listener called whenever the loader comes to rest."""
+        """Registers a listener that is called whenever the loader becomes idle."""
         self._rest_listeners.append(listener)
 
     def add_leader_listener(self, listener: Callable[[int | None, int], None]) -> None:
@@ -329,7 +329,7 @@ class MetadataLoader:
 
     def _has_caught_up(self) -> bool:
         if not self._new_publishers:
-            return False  # There is nobody to tell yet, and so the first publisher needs no second replay.
+            return False  # There is no publisher yet. Waiting spares the first one a second replay.
         if not self.is_replayed:
             return False
         return self._delta.features_delta is not None  # The bootstrap records have been replayed.

@@ -1,5 +1,4 @@
-"""What the metadata log says of one partition. It is an immutable value; merging a PartitionChangeRecord makes a new
-one.
+"""The metadata of one partition. It is an immutable value; merging a PartitionChangeRecord makes a new one.
 
 Invariants: `directories` has one entry for each of `replicas`, in the same order. `leader_epoch` grows by one with
 every change of the leader, and `partition_epoch` with every change at all, so neither ever goes back. ISR and ELR are
@@ -142,7 +141,7 @@ def _changed(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[in
 
 
 def _directories(directories: Sequence[Uuid], replica_count: int) -> tuple[Uuid, ...]:
-    # Records from before directories had ids have none, whatever the number of replicas.
+    # Records that predate directory ids have none, regardless of the number of replicas.
     if all(directory == MIGRATING_DIRECTORY for directory in directories):
         return (MIGRATING_DIRECTORY,) * replica_count
     if len(directories) != replica_count:

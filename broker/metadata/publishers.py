@@ -1,16 +1,15 @@
-"""Who is told of new metadata, and in what order.
+"""The Publisher interface, by which components receive new metadata.
 
-The loader calls the publishers one after the other, in the order in which node.py installs them:
+The loader calls the publishers in the order in which node.py installs them:
 
-    refusals        stop a node that cannot serve the metadata
-    cache           comes before all that look things up in it
-    authorizer      knows the ACLs before anything is answered by this metadata
-    configuration   changes before anything is made that uses it
-    quotas          hold clients to what is set for them
+    unsupported     stops a node that cannot serve the metadata
+    cache           comes before all publishers that read it
+    authorizer      loads the ACLs before any request is served with this metadata
+    configuration   changes before anything that uses it is created
+    quotas          applies client quotas
     on a broker     coordinators resign, replicas change, coordinators are elected, the registration is checked
-    snapshots       are written of an image that everybody has seen
-    controller      answers the requests that have waited for this offset: what a client was told is done can be seen
-                    on this node
+    snapshots       writes an image that all of the above have seen
+    controller      completes the requests that waited for this offset, whose effects are now visible on this node
 
 Counterpart: MetadataPublisher, LoaderManifest, BrokerRegistrationTracker.
 """
@@ -37,16 +36,15 @@ class LoaderManifest(NamedTuple):
 
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
-"""Work that takes longer than one slice. It begins when this is called, so nothing is left of it if a loader is closed
-before."""
+"""Work that takes longer than one slice. It starts only when called, so a loader that closes earlier leaks nothing."""
 
 
 CHANGES_AT_ONCE: Final = 500
-"""How many changes of a kind are taken over in one turn of the loop. A snapshot may have a hundred thousand."""
+"""The number of changes of one kind applied per loop iteration. A snapshot may have a hundred thousand."""
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
-    """Takes over so many changes: at once, or by the work that it returns."""
+    """Applies `count` changes, either immediately or through the returned work."""
     if count > CHANGES_AT_ONCE:
         return lambda: in_slices(steps, clock)
     done(steps)

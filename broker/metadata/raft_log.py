@@ -1,4 +1,4 @@
-"""The metadata log on disk: a log of `storage/` with snapshot files beside it. It implements what Raft needs of a log
+"""The metadata log on disk: a log of `storage/` with snapshot files beside it. It implements Raft's log interface
 (`raft/log.py`).
 
     __cluster_metadata-0/
@@ -12,7 +12,7 @@ oldest snapshot is older than `metadata.max.retention.ms`, that snapshot is dele
 next one. The newest snapshot always stays.
 
 A new snapshot also ends the active segment, which Kafka does not do. So all segments before a snapshot can be deleted
-whole. Recovery can begin behind the snapshot, because what it covers was synced before it was. A snapshot that was
+whole. Recovery can begin behind the snapshot, because the records that it covers were synced first. A snapshot that was
 fetched from the leader takes the place of the log. Until the log has records again, or if Kafka wrote it, nothing shows
 that it reaches the snapshot, and recovery reads all of it.
 
@@ -128,7 +128,7 @@ class KafkaMetadataLog:
         if latest is not None and (latest.epoch, latest.offset) > (epoch, self._log.log_end_offset):
             self.truncate_to_snapshot(latest)
 
-    # ---- what the log has
+    # ---- state
 
     def outline(self) -> LogOutline:
         log = self._log
@@ -303,7 +303,7 @@ def _sync_files(files: Files, directory: str, paths: Sequence[str]) -> None:
             files.sync_file(path)
         files.sync_dir(directory)
     except OSError as error:
-        # This holds for a full disk as well: what a sync could not write may be lost.
+        # This applies to a full disk too: data that a sync could not write may be lost.
         raise StorageError(directory.rpartition("/")[0], f"syncing {directory}: {error}") from error
 
 

@@ -1,5 +1,4 @@
-"""What the metadata log says of one broker and of one controller. Both are immutable values, made from records and
-written as records.
+"""The registrations of brokers and controllers. Both are immutable values, made from records and written as records.
 
 A broker is *fenced* until it has caught up with its own registration: a fenced broker leads nothing and joins no ISR.
 Its *epoch* is the log offset at which this incarnation registered, so epochs only grow. `cordoned_directories` is None

@@ -1,4 +1,4 @@
-"""The changes of topics between two images, and what they mean for the replicas of one broker.
+"""The changes of topics between two images, and their effect on the replicas of one broker.
 
 `changed` holds a TopicDelta for each topic that was created or altered; `deleted_topic_ids` has the topics of the base
 image that are gone. A topic deleted and created again under its name is both: the old id deleted, the new one changed.
@@ -97,7 +97,7 @@ class TopicDelta:
         return TopicImage(self.image.name, self.image.id, {**kept, **self.partition_changes})
 
     def collect_local_changes(self, broker_id: int, changes: LocalReplicaChanges) -> Iterator[None]:
-        """Adds what this means for the replicas of a broker, with a pause at each partition."""
+        """Adds the changes to a broker's replicas, yielding after each partition."""
         if self.is_replaced_by_snapshot:
             for partition_id, partition in self.image.partitions.items():
                 if partition_id not in self.partition_changes and broker_id in partition.replicas:
@@ -205,7 +205,7 @@ class TopicsDelta:
         return changes
 
     def collect_local_changes(self, broker_id: int, changes: LocalReplicaChanges) -> Iterator[None]:
-        """Adds what this means for the replicas of a broker, with a pause at each partition."""
+        """Adds the changes to a broker's replicas, yielding after each partition."""
         for delta in self.changed.values():
             yield from delta.collect_local_changes(broker_id, changes)
         for topic_id in self.deleted_topic_ids:
@@ -217,7 +217,7 @@ class TopicsDelta:
 
     @property
     def size(self) -> int:
-        """How many partitions have changed. Those of deleted topics count as well."""
+        """The number of changed partitions, including those of deleted topics."""
         changed = sum(len(delta.partition_changes) for delta in self.changed.values())
         return changed + sum(len(self.image.by_id[topic_id].partitions) for topic_id in self.deleted_topic_ids)
 

@@ -1,9 +1,8 @@
-"""Metadata that this node refuses to run on, because it could not keep what the metadata promises.
+"""Detects metadata that this node cannot honor, and refuses to run on it.
 
-These are features that are finalized above the served level and, on a node without an authorizer, access control lists,
-which nobody would enforce. A node that finds them in the log stops, and says why and what to do. It checks before it
-writes anything, and again whenever the metadata changes. ACLs that come later stop nobody: that is how a cluster is
-secured node by node.
+That means features finalized above the supported level and, on a node without an authorizer, ACLs, which would not be
+enforced. The node then stops, and explains the cause and the fix. It checks before it writes anything, and again on
+every metadata change. ACLs created later do not stop it, so that a cluster can be secured node by node.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ AUTHORIZER = "authorizer"
 
 
 class UnsupportedMetadataError(Exception):
-    """`problems` says what this node cannot serve, and what to do about each."""
+    """`problems` lists the unsupported items, each with its fix."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__("\n".join(problems))

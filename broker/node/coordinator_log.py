@@ -1,10 +1,9 @@
-"""The coordinators' logs: replicas of internal topics, behind the Protocol by which coordinators know them.
+"""Implements PartitionWriter for the coordinators, on the replicas of internal topics.
 
-What a coordinator appends is validated like a client's batch. It waits for the high watermark itself; `required_acks`
-only says whether too few in-sync replicas are a reason to refuse (-1, as Kafka's transaction coordinator wants it), or
-none (1, as its group coordinator does). Reading, which happens only to load, leaves the event loop when the disk has to
-be waited for.
-Counterparts: CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
+A coordinator's batch is validated like a client's. The coordinator waits for the high watermark itself; `required_acks`
+only says whether too few in-sync replicas reject the append (-1, like Kafka's transaction coordinator) or not (1, like
+its group coordinator). Reads happen only during a load, and move to an executor if they would block. Counterparts:
+CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations
@@ -39,8 +38,7 @@ class CoordinatorLog:
         required_acks: int = ACKS_LEADER,
         is_metadata_current: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
-        """`is_metadata_current` finds out whether this node's metadata has all that was committed until a moment
-        ago."""
+        """`is_metadata_current` checks that this node's metadata is up to date."""
         assert required_acks in (ACKS_LEADER, ACKS_ALL)
         self._is_metadata_current = is_metadata_current
         self._replicas = replicas

@@ -1,4 +1,4 @@
-"""Formatting: what makes empty directories the log directories of a node of one cluster.
+"""Formats empty directories as the log directories of a node.
 
     __cluster_metadata-0/      in the metadata directory:
       00000000000000000000-0000000000.checkpoint    the voters, feature levels and users to begin with
@@ -9,8 +9,8 @@ one that was interrupted before is formatted again. Of several directories the m
 formatted, all are.
 
 Below metadata.version 4.4 the snapshot has the voters alone, and is written only for a dynamic quorum. The levels and
-users are in bootstrap.checkpoint then, in each directory: releases before 4.4 look there.
-Counterpart: kafka-storage format, Formatter, DynamicVoters (KIP-631, KIP-853).
+users are in bootstrap.checkpoint then, in each directory: releases before 4.4 look there. Counterpart: kafka-storage
+format, Formatter, DynamicVoters (KIP-631, KIP-853).
 """
 
 from __future__ import annotations

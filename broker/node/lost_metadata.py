@@ -1,9 +1,9 @@
-"""Whether log directories hold topics that no metadata log beside them knows.
+"""Detects log directories that have topics but no metadata log.
 
-So lies the data of a broker that had its metadata in ZooKeeper, and of a node that has lost its metadata log. A new
-cluster on top of it would know none of the topics, and set them aside. Apache Kafka does just that; here the node, or
-its formatting, is refused with the way out. A broker alone is let through: its controllers may know the topics, as in
-the last step of a migration from ZooKeeper. Whether they do is asked once it has their metadata.
+This is the state of a ZooKeeper-mode broker, and of a node that has lost its metadata log. A new cluster on such
+directories would know none of the topics and mark them as stray, as Apache Kafka does. Here the start or the formatting
+is refused, with instructions. A broker-only node may start, because its controllers may know the topics, as in the last
+step of a ZooKeeper migration. That is checked once it has their metadata.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def _has_metadata_log(files: Files, directory: str) -> bool:
     try:
         return files.is_dir(path) and not OF_FORMATTING.issuperset(files.list_dir(path))
     except OSError:
-        return True  # It is there, and opening the directory tells what is wrong with it.
+        return True  # It exists; opening the directory will report the problem.
 
 
 def _is_of_zookeeper(files: Files, directory: str) -> bool:

@@ -1,7 +1,7 @@
-"""What the operator is told of changes in the metadata: topics that come and go, configuration, what will not work.
+"""Logs metadata changes for the operator: created and deleted topics, configuration, and settings without effect.
 
-A publisher. One line a change, and one for all of them where a request brings many. The first image tells of nothing
-that is new. Values are shown only of keys that are known not to be secret.
+This is a publisher. Each change gets a line, or many changes one summary. The first image is not reported as a change.
+Values are shown only for keys that are known not to be secret.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 logger = logging.getLogger(__name__)
 
 LINES_MAX: Final = 10
-"""So many changes of one kind may come together and still get a line each."""
-"""So many are named where there are more."""
+"""Up to this many simultaneous changes of one kind get a line each."""
+"""A summary names this many."""
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {

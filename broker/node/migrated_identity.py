@@ -1,7 +1,7 @@
-"""The identity of log directories that came from a cluster with ZooKeeper.
+"""The identity of log directories migrated from a ZooKeeper cluster.
 
-As long as the cluster may go back there, an old broker has to find meta.properties as it left it, and the node's own
-stands beside it. Once the migration is final, the node's takes its place.
+While a rollback is possible, an old broker must find meta.properties unchanged, so the node keeps its own in a second
+file. That file replaces the old one once the migration is final.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class MigratedIdentity:
         self._task: asyncio.Future[None] | None = None
 
     def settle(self, layers: ConfigLayers) -> None:
-        """Looks whether the migration is final, given the configuration as the metadata has it."""
+        """Checks in the dynamic configuration whether the migration is final."""
         if layers.effective.barnabas_compatible_release is None and self._task is None:
             self._task = self._environment.executor.run(self._keep)
 

@@ -1,7 +1,6 @@
-"""Whether a directory lies where a disk ought to be, and is not.
+"""Detects a log directory whose disk is not mounted.
 
-A disk that is not mounted leaves an empty folder. A node that began anew there would hide its data, and fill the disk
-of the system.
+An unmounted disk leaves an empty folder. A node that started afresh there would hide its data and fill the system disk.
 """
 
 from __future__ import annotations
@@ -18,19 +17,17 @@ _ESCAPED: Final = re.compile(r"\\([0-7]{3})")
 
 
 def missing_mount(files: Files, directory: str) -> str | None:
-    """Returns the place of a disk that /etc/fstab has mounted there, and that is not mounted; None as a rule.
-
-    The directory lies within that place."""
+    """Returns the mount point in /etc/fstab that contains the directory, if it is not mounted; otherwise None."""
     mounted = _mount_points(files, MOUNTS)
     if not mounted:
-        return None  # Nobody can tell.
+        return None  # Unknown.
     path = os.path.abspath(directory)
     expected = [place for place in _mount_points(files, FSTAB) if f"{path}/".startswith(f"{place.rstrip('/')}/")]
     return next((place for place in sorted(expected, key=len, reverse=True) if place not in mounted), None)
 
 
 def _mount_points(files: Files, table: str) -> set[str]:
-    """The second word of each line; blanks in it are written as \\040."""
+    """Returns the second field of each line, in which a space is written as \\040."""
     try:
         lines = files.read_bytes(table).decode(errors="surrogateescape").splitlines()
     except OSError:

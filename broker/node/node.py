@@ -1,21 +1,20 @@
-"""A node: what starts, in which order, and what stops, in the opposite order.
+"""A node: starts its components in order, and stops them in reverse order.
 
 Up:    directories locked and identified -> sockets bound (ports are known, nothing accepts) -> Raft and the loader; the
        controller's listener accepts, for the quorum cannot elect anyone before -> beside them the partitions' logs ->
        publishers -> the broker registers, catches up -> its sockets accept -> unfenced -> clients are served
 Down:  leaderships handed over, unfenced no more -> coordinators -> requests under way answered -> Raft, which needs the
-       controller's listener until another leads, and with it whatever changes replicas -> logs flushed, closed and
+       controller's listener until another leads, and with it all changes to replicas -> logs flushed, closed and
        marked clean -> locks given up
 
 `broker_role.py` and `quorum_member.py` make the parts, `node_logs.py` opens the logs. A node has the role of a broker,
 of a controller, or both. Without that of a broker there are no partitions here, and without that of a controller Raft
 only observes.
 
-Each part that has come up registers at once how it goes down again (`_down`), so a start that fails half way undoes
-itself.
+Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
-A fault (state that may no longer equal its log, or no usable log directory) sets `failed`; whoever runs the node stops
-it then. Counterpart: KafkaRaftServer, SharedServer, BrokerServer, ControllerServer.
+A fault (state that may no longer equal its log, or no usable log directory) sets `failed`; the node's owner then stops
+it. Counterpart: KafkaRaftServer, SharedServer, BrokerServer, ControllerServer.
 """
 
 from __future__ import annotations
@@ -66,10 +65,10 @@ _logger = logging.getLogger("broker.node.node")
 
 
 class StatusServer(Protocol):
-    """The page that tells of a node over HTTP."""
+    """The HTTP server for metrics, health and readiness."""
 
     async def start(self) -> None:
-        """Begins to listen. The page has answers whatever state the node is in."""
+        """Starts listening. It responds in every state of the node."""
         ...
 
     def close(self) -> None: ...
@@ -83,7 +82,7 @@ class Node:
         new_page: Callable[[Node], StatusServer] | None = None,
         security: NodeSecurity | None = None,
     ) -> None:
-        """`security` is there already where its mistakes had to be told earlier."""
+        """`security` is passed in if it was created earlier to report configuration errors."""
         self._config = config
         self._environment = environment
         self.failed = asyncio.Event()
@@ -176,7 +175,7 @@ class Node:
         self._down.callback(self._waiting.stop)
         self._waiting.start()
         self.is_wired = True
-        # Logs that have to be recovered wait for the metadata, which tells of compaction: holes are then no damage.
+        # Logs that need recovery wait for the metadata, which says whether they are compacted and may have gaps.
         is_clean = self._config.is_broker and self._logs.previous_broker_epoch >= 0
         if is_clean:
             self._loading = asyncio.ensure_future(self._load_logs())
@@ -250,17 +249,18 @@ class Node:
         await self.listeners.open_of_broker(self.broker.server)
         await self._unless_failed(self.broker.lifecycle.wait_until_unfenced())
         self._down.push_async_callback(self._hand_over)
-        # The controller's answer may be here before the record that it answers for.
+        # The controller's response may arrive before its record does.
         await self._unless_failed(self._until_loaded(lambda: self.quorum.cache.is_alive(self._config.node_id)))
         self.broker.server.serve_clients()
 
     async def _until_registered(self, incarnation: Uuid) -> None:
-        """Waits until the metadata knows of this life of the broker.
+        """Waits until the metadata has this incarnation's registration.
 
-        What the metadata said before was meant for the last life, which may have lost what it had not synced. A broker
-        that went on leading in those epochs would write other records than its replicas have in them.
+        Earlier metadata applied to the previous incarnation, which may have lost unsynced records. A broker that kept
+        leading in those epochs would diverge from its followers within one epoch.
 
-        Raises RegistrationFailed or MetadataRefused."""
+        Raises RegistrationError or UnsupportedMetadataError.
+        """
         loader, lifecycle = self.quorum.loader, self.broker.lifecycle
 
         def unserved_levels() -> list[str]:
@@ -320,7 +320,7 @@ class Node:
             if self._fault is not None:
                 raise self._fault
         except BaseException:
-            if task is not self._loading:  # Which others end: its threads are at work on the logs.
+            if task is not self._loading:  # The load is stopped elsewhere, because its threads are using the logs.
                 task.cancel()
                 await asyncio.wait((task,))
             raise
@@ -408,7 +408,7 @@ class Node:
         return self._fault is not None
 
     def why_not_ready(self) -> str | None:
-        """Returns what keeps this node from serving its clients; None if nothing does."""
+        """Returns the reason why this node cannot serve clients, or None."""
         if self._fault is not None:
             return f"the node has failed: {self._fault}"
         if self._is_stopping:
@@ -422,8 +422,8 @@ class Node:
             return problem
         if not self._is_started:
             return "the node is starting"
-        # As long as a controller believes in a broker that is silent. An election is over by then; to tell of each
-        # would make all nodes unready at once, and a load balancer turn everybody away from brokers that serve.
+        # Tolerate silence for a broker session timeout, which outlasts an election. Otherwise each election would make
+        # all nodes unready at once, and a load balancer would turn clients away from working brokers.
         if self.quorum.raft.leader_silence_s * 1000 > self._config.broker_session_timeout_ms:
             return "the metadata quorum has no leader, or none that answers this node"
         if not self.quorum.loader.is_replayed:
@@ -431,7 +431,7 @@ class Node:
         return None
 
     def _waits_for(self) -> str | None:
-        """Returns what others have to do before this node can start or go on; None if it waits for nobody."""
+        """Describes the event on other nodes that this node is waiting for, or returns None."""
         if self._is_stopping or self._fault is not None:
             return None
         if self.quorum.raft.answering_leader_id is None:
@@ -480,7 +480,7 @@ class Node:
     async def _close_logs(self) -> None:
         logs = self._logs
         if self._loading is not None and not logs.is_loaded:
-            # What was left cleanly is loaded soon, and can be left cleanly again. A recovery is given up.
+            # After a clean shutdown the load is quick, and finishing it allows another one. A recovery is aborted.
             if logs.previous_broker_epoch < 0 or self._fault is not None:
                 logs.give_up_recovery()
             await asyncio.gather(self._loading, return_exceptions=True)
@@ -505,7 +505,7 @@ class Node:
             | StorageError
             | OSError,
         )
-        if self._is_started or not is_plain:  # otherwise whoever waits for the start tells why it failed
+        if self._is_started or not is_plain:  # otherwise the caller of `start` reports the failure
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
             _logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)
         self.failed.set()
@@ -523,4 +523,4 @@ _REFUSALS = (
     SnapshotError,
     DecodeError,
 )
-"""These errors say why a node does not start. Nobody needs to see where in the program they were raised."""
+"""Expected startup errors, which are reported without a traceback."""

@@ -1,13 +1,11 @@
-"""The listeners of a node: bound before anything is told of them, opened when the node can serve, and changed while it
-runs.
+"""A node's listeners: bound before they are advertised, opened when the node can serve, and reconfigured at run time.
 
-What is in `listeners` and new is opened at once, and what is gone is closed with its connections; a listener that
-stays keeps its address until the node starts anew. The limits of connections change at once, too. Controllers'
-listeners stay as they were.
+A listener added to `listeners` opens immediately, and a removed one closes with its connections; an existing one keeps
+its address until a restart. Connection limits also change immediately. Controller listeners never change.
 
-A broker's listeners accept before the cluster counts on the broker, for a controller takes one that refuses connections
-for dead; but clients are served only once it is in its cluster's metadata, where they look for it. Counterpart:
-SocketServer, DynamicListenerConfig.
+A broker's listeners accept connections before it is unfenced, because the controller treats a refused connection as a
+dead broker. Clients are served only once the broker is in the cluster's metadata. Counterpart: SocketServer,
+DynamicListenerConfig.
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ class NodeListeners:
     def __init__(
         self, config: NodeConfig, security: Callable[[Endpoint], ListenerSecurity] = lambda endpoint: OPEN
     ) -> None:
-        """`security` tells what a listener demands of those who connect. It may raise CredentialsError."""
+        """`security` returns a listener's TLS and SASL settings. It may raise CredentialsError."""
         self._config = config
         self._security = security
         self._bound: dict[str, list[socket.socket]] = {}
@@ -197,7 +195,7 @@ def connection_limits(config: NodeConfig, addresses: Mapping[str, frozenset[str]
     `addresses` has the addresses of the hosts in max.connections.per.ip.overrides."""
     overrides = config.max_connections_per_ip_overrides
     room = connections_max(raise_descriptor_limit())
-    # Those that wait for a place have descriptors, too.
+    # Connections waiting for a slot use descriptors too.
     max_waiting = min(WAITING_MAX, room // 8)
     room -= max_waiting
     return ConnectionLimits(
@@ -226,8 +224,9 @@ def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, Liste
 def _set_options(bound: socket.socket, config: NodeConfig) -> None:
     """Sets the options that accepted connections inherit.
 
-    They have the kernel tell when the other machine is gone, send at once, and have the sizes of buffers that were
-    configured. Where none is set, the kernel's own tuning does better than Kafka's default of 100 KB."""
+    These are TCP keepalive, TCP_NODELAY and the configured buffer sizes. Without a configured size, the kernel's own
+    tuning does better than Kafka's default of 100 KB.
+    """
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     for key, option, size in (

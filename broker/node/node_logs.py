@@ -1,7 +1,7 @@
-"""The log directories of a node, and the partitions' logs in them: opened, recovered where that is needed, and closed.
+"""Opens, recovers and closes a node's log directories and their logs.
 
-All of it happens on threads, for it waits for disks. `storage/directory.py` knows what is to be done for a directory.
-Counterpart: LogManager.loadLogs and its shutdown.
+All of this blocks on disks, so it runs on threads. `storage/directory.py` creates the jobs. Counterpart:
+LogManager.loadLogs and its shutdown.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ class NodeLogs:
             environment.files, config.log_dirs, settings=settings, new_uuid=environment.random.uuid
         )
         self._metadata_directories = self.directories
-        """Others than `directories` where metadata.log.dir is none of log.dirs."""
+        """Differs from `directories` if metadata.log.dir is not in log.dirs."""
         self.cluster_id = ""
         self.previous_broker_epoch = NO_EPOCH
-        """The epoch of the broker's last life, if that left its logs cleanly."""
+        """The broker epoch of the previous run, if it shut down cleanly."""
         self.is_loaded = False
 
     async def open(self, down: AsyncExitStack) -> None:
-        """Locks the directories and reads whose they are; `down` gives the locks up that `close` does not know."""
+        """Locks the directories and reads their identity. `down` releases the locks that `close` does not cover."""
         config, environment = self._config, self._environment
         await environment.executor.run(self.directories.open)
         self.cluster_id = self.directories.verify_identity(None, config.node_id)
@@ -113,7 +113,7 @@ class NodeLogs:
             _logger.info("%d log(s) recovered after an unclean stop, in %.1f s", recovered, took_s)
 
     def give_up_recovery(self) -> None:
-        """Has `load` end early; the logs are then not loaded."""
+        """Makes `load` return early, without the logs loaded."""
         self._open_segments.is_given_up = True
 
     async def close(self, broker_epoch: int) -> None:
@@ -121,7 +121,7 @@ class NodeLogs:
         executor, directories = self._environment.executor, self.directories
         jobs = directories.begin_close(self._environment.clock.wall_ms())
         await asyncio.gather(*(executor.run(_run_jobs, part) for part in slices(jobs, LOADED_AT_ONCE)))
-        # As long as this life of the broker is not registered, the controller knows the epoch of the last one.
+        # Until this incarnation is registered, the controller knows the previous epoch.
         await executor.run(directories.end_close, jobs, max(broker_epoch, self.previous_broker_epoch))
 
 

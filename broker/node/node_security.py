@@ -1,10 +1,10 @@
-"""What the configuration says of security, for each listener and for each kind of node that this one connects to.
+"""Builds the TLS and SASL settings for each listener, and for this node's connections to other nodes.
 
-Keys and certificates are read before anything listens, so a mistake in them stops the start. They are read anew when
-the configuration changes, and when their files do: for connections that are opened from then on. That happens on a
-thread, for a key store takes many milliseconds. What cannot be used is told, and the old ones stay.
+Keys and certificates are read before anything listens, so an error in them fails the start. They are reloaded, for new
+connections, when the configuration or their files change. That runs on a thread, because a key store takes many
+milliseconds to read. Unusable ones are logged, and the old ones stay in use.
 
-Counterpart: DynamicBrokerConfig, as far as it is about ChannelBuilders. Kafka does not look at the files by itself.
+Counterpart: the ChannelBuilder part of DynamicBrokerConfig. Kafka does not watch the files.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 _logger = logging.getLogger("broker.node.node")
 
 LOOK_S: Final = 5.0
-"""How often the files of keys and certificates are looked at."""
+"""How often key and certificate files are checked for changes."""
 DAY_S: Final = 24 * 60 * 60.0
 WARNED_BEFORE: Final = timedelta(days=30)
 CONTROLLER_MECHANISM: Final = "sasl.mechanism.controller.protocol"
@@ -49,7 +49,7 @@ FILE_KEYS: Final = ("ssl.keystore.location", "ssl.truststore.location")
 
 
 class _SecuredListener:
-    """A listener that speaks more than plain text: one of this node, one of others, or both."""
+    """A listener with TLS or SASL, on this node, on other nodes, or both."""
 
     def __init__(self, name: str, properties: dict[str, str]) -> None:
         self.name = name
@@ -59,7 +59,7 @@ class _SecuredListener:
         self.is_between_brokers = False
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
-        """Takes new stores. Raises CredentialsError, and the old ones stay."""
+        """Reloads the stores. On CredentialsError the old ones stay in use."""
         terms = context = None
         with _about(self.name):
             if self.incoming is not None:
@@ -77,7 +77,7 @@ class _SecuredListener:
 
     @property
     def stores(self) -> Stores | None:
-        """What is in the stores, if they have been read for those who connect here."""
+        """The contents of the stores, if they were loaded for incoming connections."""
         terms = None if self.incoming is None else self.incoming.tls_state
         return None if terms is None else terms.stores
 
@@ -89,7 +89,8 @@ class _SecuredListener:
 
 class NodeSecurity:
     def __init__(self, config: NodeConfig, environment: Environment, image: Callable[[], MetadataImage]) -> None:
-        """`image` is the metadata, which has users. It is not asked before somebody logs in. Raises StartupError."""
+        """`image` returns the metadata with the users. It is not called before the first authentication. Raises
+        StartupError."""
         self._image = image
         self._config = config
         self._environment = environment
@@ -123,7 +124,7 @@ class NodeSecurity:
             secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
 
     def start(self) -> None:
-        """Looks from now on whether the files change, and how long certificates are good for."""
+        """Starts watching for file changes and expiring certificates."""
         self._is_started = True
         self._watch()
 
@@ -140,7 +141,7 @@ class NodeSecurity:
             task.cancel()
 
     def incoming(self, endpoint: Endpoint) -> ListenerSecurity:
-        """Returns what a listener demands. Raises CredentialsError, which names the listener."""
+        """Returns a listener's security settings. Raises CredentialsError, which names the listener."""
         if endpoint.security_protocol == PLAINTEXT:
             return listener_security.OPEN
         secured = self._listener(endpoint.listener_name)
@@ -153,7 +154,7 @@ class NodeSecurity:
         return secured.incoming
 
     def _demands(self, secured: _SecuredListener) -> SaslListenerConfig:
-        """Returns what a listener demands of logins. Raises CredentialsError."""
+        """Returns a listener's SASL settings. Raises CredentialsError."""
         from broker.security.sasl_config import LoginContext, SaslListenerConfig  # an open node does without it
 
         clock, random, _, executor, *_ = self._environment
@@ -161,7 +162,7 @@ class NodeSecurity:
         return SaslListenerConfig(secured.name, secured.properties, self._read, surroundings)
 
     def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
-        """Returns who this node is to the listeners of others. Raises CredentialsError."""
+        """Returns this node's credentials for the listeners of other nodes. Raises CredentialsError."""
         from client.credentials.sasl_login import NoLogin, SaslLogin
         from client.credentials.sasl_properties import SaslProperties
 
@@ -172,7 +173,7 @@ class NodeSecurity:
         except CredentialsError as error:
             reason = f"{mechanism_key} = {mechanism}: {error}"
             if is_single_node(self._config):
-                return NoLogin(reason)  # There is nobody to log in at.
+                return NoLogin(reason)  # There is no other node to authenticate to.
             raise CredentialsError(reason) from None
 
     def _to(self, name: str, mechanism_key: str) -> Outgoing:
@@ -192,7 +193,7 @@ class NodeSecurity:
         if name not in self._secured:
             properties = self._config.listener_properties(name)
             if self._config.listener_security_protocol_map[name] in OVER_SASL:
-                # Who logs in needs no certificate, unless the listener has this key for itself (KIP-684).
+                # SASL clients need no certificate, unless this key is set for the listener itself (KIP-684).
                 properties["ssl.client.auth"] = properties.get(f"listener.name.{name.lower()}.ssl.client.auth", "none")
             self._secured[name] = _SecuredListener(name, properties)
             if self._is_started:
@@ -258,7 +259,7 @@ class NodeSecurity:
             try:
                 times[path] = self._environment.files.modified_ms(path)
             except OSError:
-                times[path] = 0  # It is told once somebody wants to read it.
+                times[path] = 0  # The error is reported when the file is read.
         return times
 
 
@@ -268,7 +269,7 @@ def _files_of(secured: _SecuredListener) -> list[str]:
 
 @contextmanager
 def _about(listener_name: str) -> Iterator[None]:
-    """Puts the name of a listener in front of what is wrong with its credentials."""
+    """Prefixes credential errors with the listener's name."""
     try:
         yield
     except CredentialsError as error:

@@ -191,9 +191,8 @@ class QuorumMember:
         self.raft.register(self.loader)
 
     def install_last_publishers(self) -> None:
-        """Installs the publishers that come after all others.
-
-        So the controller answers those who wait once everybody else on this node knows."""
+        """Installs the final publishers, so that the controller responds only after the rest of this node has the
+        change."""
         last: list[Publisher] = [self.snapshots]
         if self._registrar is not None and self.controller is not None:
             last = [self._registrar, self._watch, self.snapshots, self.controller]
@@ -312,7 +311,8 @@ def _quorum_config(
 def _append_linger_ms(config: NodeConfig) -> int:
     """Returns how long appends wait for others: not at all unless the user has set it.
 
-    Apache Kafka's default would make a request wait that is alone."""
+    Apache Kafka's default would delay a lone request.
+    """
     return config.controller_quorum_append_linger_ms if APPEND_LINGER in config.original else 0
 
 

@@ -1,13 +1,13 @@
-"""What a node does at its first start with a file of `barnabas migrate zookeeper`, before it opens its directories.
+"""Converts a node's directories at its first start with a file from `barnabas migrate zookeeper`.
 
     meta.properties.migrated      whose directory it is; meta.properties stays as it was (storage/identity.py)
     partition.metadata            in each log that has none: the id of its topic, which came with Kafka 2.8
     __cluster_metadata-0/         with the snapshot of the old cluster's metadata
     migrated-metadata             the name of the snapshot: all of the above is done
 
-They are made in this order. All directories get an identity first, and that of the metadata log is finished last: from
-then on nothing is done any more, and what was interrupted before is done again. Until the migration is final nothing is
-there that an old broker stumbles over.
+They are made in this order. All directories get an identity first, and that of the metadata log is finished last: that
+marks the conversion as complete, and an interrupted one is repeated. Until the migration is final an old broker can
+still start on the directories.
 """
 
 from __future__ import annotations
@@ -83,8 +83,8 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
 
 
 def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
-    """Raises StartupError if what is missing was there. The node must not begin anew with what the cluster was long
-    ago."""
+    """Raises StartupError if the missing data existed before. The node must not restart from a stale snapshot of the
+    cluster."""
     if not any(files.exists(f"{directory}/{META_PROPERTIES}") for directory in config.log_dirs):
         raise StartupError(
             f"{', '.join(config.log_dirs)}: there is no data of broker {config.node_id}. Is log.dirs right, and is the "
@@ -136,8 +136,8 @@ def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> 
 
 
 def _refuse_another(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if the node has begun with another snapshot of the same cluster, as it was when it left. What
-    the quorum has decided since would be lost."""
+    """Raises StartupError if the node has already started from another snapshot of the same cluster. Metadata committed
+    since then would be lost."""
     name = _done_with(files, directory) or ""
     done = parse_file_name(name)
     if done is not None and done.snapshot_id.epoch == snapshot_id.epoch:
@@ -212,7 +212,7 @@ def _install_metadata(
         files.remove_tree(log)
     files.make_dirs(log)
     files.sync_dir(directory)
-    # Nobody has voted in the snapshot's epoch, which no quorum has had.
+    # No quorum has had the snapshot's epoch, so it has no votes.
     voters = tuple(voter.id for voter in config.controller_quorum_voters)
     QuorumStateFile(files, f"{log}/{QUORUM_STATE}").write(ElectionState(snapshot_id.epoch, voter_ids=voters), 0)
     files.write_atomically(f"{log}/{name}", content)
@@ -221,7 +221,7 @@ def _install_metadata(
 def _write_identity(files: Files, directory: str, identity: MetaProperties) -> None:
     path = f"{directory}/{META_PROPERTIES}"
     if not files.exists(path):
-        # What an old broker writes in a new directory: it must not find one of another kind.
+        # An old broker writes version 0 in a new directory, and must not find another version.
         old = identity._replace(directory_id=None, version=0)
         files.write_atomically(path, encode_meta_properties(old))
     files.write_atomically(f"{directory}/{MIGRATED_META_PROPERTIES}", encode_meta_properties(identity))

@@ -1,4 +1,4 @@
-"""What a node waits for while it starts, or once it has lost its controllers: said in the log, and by /readyz.
+"""Reports why a node is waiting, at startup or after losing its controllers, in the log and through /readyz.
 
 Counterpart: FutureUtils.waitWithLogging.
 """
@@ -22,7 +22,7 @@ class WaitReporter:
     def __init__(
         self, peer_errors: PeerErrorLog, what: Callable[[], str | None], is_started: Callable[[], bool]
     ) -> None:
-        """`what` returns what the node waits for, to stand behind "it waits for"."""
+        """`what` returns the text that follows "it waits for"."""
         self._peer_errors = peer_errors
         self._what = what
         self._is_started = is_started
@@ -37,7 +37,7 @@ class WaitReporter:
             self._task.cancel()
 
     def explained(self, problem: str) -> str:
-        """Returns the problem with what is known of its causes."""
+        """Returns the problem with its known causes."""
         what = self._what()
         return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._peer_errors.active_errors()])
 

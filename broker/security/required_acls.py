@@ -68,7 +68,7 @@ def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
 
 
 def check(authorizer: Authorizer, origin: Origin, whole: Iterable[RequiredAcl], request: Any) -> None:
-    """Raises ApiError if the sender may not have the request answered."""
+    """Raises ApiError if the sender is not authorized for the request."""
     for acl in whole:
         name = getattr(request, acl.field) if acl.field else CLUSTER_NAME
         if acl.instead is not None and authorizer.allows(origin, acl.instead, acl.resource, name, log=False):

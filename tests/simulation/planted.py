@@ -54,7 +54,7 @@ def _high_watermark_too_far() -> AbstractContextManager[Any]:
 
 def _no_truncation() -> AbstractContextManager[Any]:
     def cut(log: Any, epoch: int, end_offset: int) -> Any:
-        return broker.replication.follower.state_machine.Cut(log.log_end_offset)
+        return broker.replication.follower.state_machine.Truncation(log.log_end_offset)
 
     @contextmanager
     def planted() -> Any:
