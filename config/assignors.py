@@ -1,4 +1,4 @@
-"""The assignors that group.consumer.assignors names: by their own names, or by those of Apache Kafka's classes."""
+"""Resolves group.consumer.assignors, which lists short names or Apache Kafka's class names."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _PACKAGE: Final = "org.apache.kafka.coordinator.group.assignor."
 
 
 def served_assignors(named: Iterable[str]) -> tuple[str, ...]:
-    """Returns those that are served, in their order. If there are none, it is all of them."""
+    """Returns the supported assignors among `named`, in order, or all supported ones if there is none."""
     return tuple(name for name in map(_simple_name, named) if name in SERVED_ASSIGNORS) or SERVED_ASSIGNORS
 
 

@@ -1,7 +1,6 @@
-"""What the configuration says about rights: whether there is an authorizer, and the settings of Apache Kafka's own one.
+"""Authorization settings: whether there is an authorizer, and the settings of Kafka's StandardAuthorizer.
 
-To Kafka these are settings of a plug-in, so the table of keys does not have them. Counterpart:
-StandardAuthorizer.configure.
+Kafka treats these as plug-in settings, so they are not in the key table. Counterpart: StandardAuthorizer.configure.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 _ZOOKEEPER_AUTHORIZERS: Final = frozenset(
     {"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
 )
-"""The authorizers of Kafka's releases with ZooKeeper, where their ACLs lay."""
+"""The authorizers of ZooKeeper-based Kafka, which stored their ACLs in ZooKeeper."""
 _ANOTHER_USER: Final = re.compile(r"[,\s]\s*User:")
 
 
@@ -30,7 +29,7 @@ def has_authorizer(config: NodeConfig) -> bool:
 
 
 def super_users(config: NodeConfig) -> frozenset[str]:
-    """Returns the principals who may do everything, such as `User:admin`."""
+    """Returns the principals that bypass ACLs, such as `User:admin`."""
     return frozenset(filter(None, map(str.strip, config.original.get(SUPER_USERS, "").split(";"))))
 
 
@@ -39,7 +38,7 @@ def allows_without_acl(config: NodeConfig) -> bool:
 
 
 def refusal(config: NodeConfig) -> str | None:
-    """Says why the class that is to decide about rights does not; None if it does, or if none is set."""
+    """Returns why the configured authorizer is not supported; None if it is, or if none is set."""
     name = config.authorizer_class_name
     if not name or has_authorizer(config):
         return None
@@ -51,7 +50,7 @@ def refusal(config: NodeConfig) -> str | None:
 
 
 def successor(name: str) -> str:
-    """Returns the authorizer that has in the metadata what this one had in ZooKeeper; any other stays."""
+    """Returns the KRaft replacement of a ZooKeeper authorizer, and any other name unchanged."""
     return STANDARD if name in _ZOOKEEPER_AUTHORIZERS else name
 
 
@@ -63,7 +62,8 @@ def problems(config: NodeConfig) -> Iterator[str]:
 
 
 def warnings(config: NodeConfig) -> Iterator[str]:
-    """Yields what Kafka takes for one user, and was hardly meant so. A comma alone may be part of a name."""
+    """Yields warnings about super users that look like a list, but count as one name in Kafka. A name may contain
+    commas."""
     if has_authorizer(config):
         for name in sorted(super_users(config)):
             if _ANOTHER_USER.search(name):

@@ -1,8 +1,8 @@
-"""What a broker bears of a change of its own configuration while it runs.
+"""Validates dynamic changes of a broker's configuration.
 
-A change is checked key by key, and then as the whole configuration that it would make: as a file of these settings is
-(`checks.py`), and for what is allowed at a start but not at once. Texts that the metadata holds and that this broker
-cannot use (another release wrote them) do not stand in the way of others: they are left out. Pure.
+A change is validated key by key, and then as the complete resulting configuration: with the checks for a file
+(`checks.py`), and for changes that need a restart. Stored values that this broker cannot use (another release wrote
+them) are skipped, so that they do not block other changes. Pure.
 
 Counterpart: `DynamicBrokerConfig` and the BrokerReconfigurables (KIP-226).
 """
@@ -16,7 +16,7 @@ from config.definition import ConfigError, ConfigKey, Effect, Type, UnknownKeyEr
 from config.keys import BROKER_KEYS, REFUSALS
 from config.node_config import NodeConfig
 
-# Broker keys that exist only dynamically: throttles of replication.
+# Broker keys that can only be set dynamically: the replication throttles.
 DYNAMIC_ONLY_BROKER_KEYS = {
     name: ConfigKey(
         name,
@@ -37,7 +37,7 @@ DYNAMIC_ONLY_BROKER_KEYS = {
     }.items()
 }
 
-# Keys that stand for one setting, in the order in which they count: where one is set dynamically, the others are gone.
+# Synonyms for one setting, by precedence. Setting one dynamically hides the others.
 _ALTERNATIVES = (
     ("log.roll.ms", "log.roll.hours"),
     ("log.roll.jitter.ms", "log.roll.jitter.hours"),
@@ -59,12 +59,12 @@ STORE_KEYS = frozenset(
     }
 )
 
-# Of a listener's keys those that may stand at the default of all brokers, too.
+# The listener keys that may also be set as a cluster-wide default.
 _CLUSTER_WIDE_LISTENER_KEYS = frozenset({"max.connections", "max.connection.creation.rate", "num.network.threads"})
 
 _AT_LEAST_ONE = ("max.connections", "max.connection.creation.rate")
 
-# Pools that may double or halve at once, and no more.
+# Thread pools whose size may at most double or halve in one change.
 _POOLS = (
     "background.threads",
     "log.cleaner.threads",
@@ -80,12 +80,12 @@ _POOLS = (
 
 
 def is_store_key(name: str) -> bool:
-    """Tells whether a key names keys or certificates of a listener."""
+    """Whether the key belongs to a listener's key store or trust store."""
     return name.startswith("listener.name.") and name.endswith(tuple(STORE_KEYS))
 
 
 def alternatives(name: str) -> tuple[str, ...]:
-    """Returns the keys that are looked at for a key, itself included. The first that is set counts."""
+    """Returns the synonyms of a key, including itself. The first one that is set wins."""
     return _ALTERNATIVES_OF.get(name, (name,))
 
 
@@ -94,7 +94,7 @@ def find_broker_key(name: str) -> ConfigKey | None:
 
 
 def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[str, str]:
-    """Returns the texts that are in force with dynamic layers above the static ones, the last on top."""
+    """Returns the effective values, with the dynamic layers over the static one; the last layer wins."""
     texts = dict(static)
     for layer in layers:
         for name, text in layer.items():
@@ -105,8 +105,7 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Returns the texts with every value within the bounds of the file. Values may have been stored under wider
-    ones."""
+    """Clamps every value to the bounds in the file. Values may have been stored under wider bounds."""
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):
         name = f"group.{kind}.assignment.interval.ms"
@@ -119,7 +118,8 @@ def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str
 def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) -> dict[str, str]:
     """Returns the stored settings that this broker can use.
 
-    Names that nobody knows stay, and are shown without their value."""
+    Unknown keys are kept, and shown without their value.
+    """
     kept: dict[str, str] = {}
     for name, text in settings.items():
         try:
@@ -133,10 +133,10 @@ def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) ->
 
 
 def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
-    """Raises ConfigError unless a broker, or all of them, may be given this value at run time.
+    """Raises ConfigError unless this value may be set dynamically, for one broker or for all.
 
-    A key that nobody knows is taken, as in a file. Raises UnknownKeyError if it asks for security that is not
-    served."""
+    An unknown key is accepted, as in a file. Raises UnknownKeyError if it asks for an unsupported security feature.
+    """
     key = find_broker_key(name)
     if key is None:
         reason = refused_unknown(name)
@@ -158,7 +158,7 @@ def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
 
 
 def problems_of_change(before: NodeConfig, after: NodeConfig) -> list[str]:
-    """Returns why a broker that runs with one configuration cannot go on with the other."""
+    """Returns the reasons why a running broker cannot switch from one configuration to the other."""
     parts = (_number_problems, _retention_problems, _listener_problems, _plugin_problems)
     return [*relation_problems(after), *(problem for part in parts for problem in part(before, after))]
 
@@ -174,7 +174,7 @@ def _number_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
 
 
 def _retention_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
-    """Yields a problem where more is to stay on the local disk than is to stay at all."""
+    """Yields a problem if local retention exceeds total retention."""
     for unit in ("ms", "bytes"):
         name, of_all = f"log.local.retention.{unit}", f"log.retention.{unit}"
         local = as_int(after.value(name))

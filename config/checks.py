@@ -1,9 +1,8 @@
-"""What must hold between keys, and which settings a node must not pass over in silence.
+"""Cross-key validation, and the settings that a node must not ignore silently.
 
-`relation_problems` are errors: the settings contradict each other. `refusals` are settings that Barnabas does not serve
-and whose missing effect would weaken security or durability. `notices` are settings without effect that harm nobody.
-Pure functions over a NodeConfig. Counterpart: `KafkaConfig.validateValues`, `GroupCoordinatorConfig`,
-`ShareGroupConfig`.
+`relation_problems` are errors: the settings contradict each other. `refusals` are unsupported settings that cannot be
+ignored without weakening security or durability. `notices` are harmless settings without effect. Pure functions over a
+NodeConfig. Counterpart: `KafkaConfig.validateValues`, `GroupCoordinatorConfig`, `ShareGroupConfig`.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ from config.node_config import PROTOCOL_MAP, NodeConfig
 from config.single_node import other_controllers
 
 _LISTENER_KEY = re.compile(r"listener\.name\.([^.]*)\.(.*)")
-# The source of what single_node.py adds; nobody set it, so it earns no notice.
+# The source of the defaults from single_node.py. The user did not set them, so they cause no notice.
 BUILT_IN = "built in"
 
-# What --insecure-ignore lets pass where it stands not in the configuration but in the metadata: ACLs.
+# Arguments of --insecure-ignore that refer to the metadata instead of the configuration: ACLs.
 IGNORABLE_IN_METADATA = frozenset({"authorizer"})
 
 _CODECS = {0: "none", 1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
@@ -60,7 +59,7 @@ _NOT_ABOVE = [
 
 
 def relation_problems(config: NodeConfig) -> list[str]:
-    """Returns every contradiction, as a sentence that names the keys and the way out."""
+    """Returns every contradiction, as a sentence that names the keys and the remedy."""
     parts = (
         _number_problems,
         _log_problems,
@@ -107,7 +106,8 @@ def relation_warnings(config: NodeConfig) -> list[str]:
 
 
 def _for_no_listener(config: NodeConfig) -> Iterator[str]:
-    """Yields what was set for one listener, and counts for none. As in Kafka, names stand in lower case there."""
+    """Yields warnings about listener-prefixed keys that match no listener. As in Kafka, the prefix must be lower
+    case."""
     names = {name.lower() for name in config.listener_security_protocol_map}
     for key in sorted(config.original):
         match = _LISTENER_KEY.fullmatch(key)
@@ -130,7 +130,7 @@ def find_key(name: str) -> ConfigKey | None:
 
 
 def refusals(config: NodeConfig) -> dict[str, str]:
-    """Returns, by key, why a node must not start that leaves the key's value without effect."""
+    """Returns, by key, why the node must not start with that setting ignored."""
     found: dict[str, str] = {}
     refused_class = authorizer.refusal(config)
     for name, text in config.original.items():
@@ -150,7 +150,7 @@ def refusals(config: NodeConfig) -> dict[str, str]:
 
 
 def notices(config: NodeConfig) -> list[str]:
-    """Returns the keys that were set off their default, have no effect, and harm nobody by it."""
+    """Returns the harmless keys that have a non-default value but no effect."""
     found: list[str] = []
     for name, text in config.original.items():
         key = find_key(name)
@@ -165,7 +165,7 @@ def unknown_keys(config: NodeConfig) -> list[str]:
 
 
 def refused_unknown(name: str) -> str | None:
-    """Returns why an unknown key must not be passed over; None if it may be. It may be one of a plug-in."""
+    """Returns why an unknown key, such as a plug-in's, must not be ignored; None if it can be."""
     for known, reason in REFUSED_UNKNOWN_KEYS.items():
         if name == known or (known.endswith(".") and name.startswith(known)):
             return reason

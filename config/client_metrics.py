@@ -1,4 +1,4 @@
-"""What a subscription to clients' metrics may be set to: which metrics, how often, from which clients (KIP-714).
+"""Validates client metrics subscriptions: which metrics, how often, and from which clients (KIP-714).
 
 Counterpart: `ClientMetricsConfigs`.
 """
@@ -27,11 +27,11 @@ _MATCHED: Final = frozenset(
 
 
 class IntervalError(ConfigError):
-    """The number is no interval."""
+    """The push interval is out of range."""
 
 
 def check_client_metrics(settings: Mapping[str, str]) -> None:
-    """Raises ConfigError (UnknownKeyError, IntervalError) unless a subscription may be set to all of these together."""
+    """Validates a subscription's settings. Raises ConfigError (UnknownKeyError, IntervalError)."""
     for name in settings:
         if name not in CLIENT_METRICS_KEYS:
             raise UnknownKeyError(f"{name} is no configuration of client metrics")
@@ -61,7 +61,7 @@ class Subscription(NamedTuple):
     """Prefixes of the names of metrics; `*` stands for all."""
     interval_ms: int
     match: Mapping[str, re.Pattern[str]]
-    """What has to be so of a client: the whole of each attribute matches."""
+    """Patterns by client attribute. Each must match the whole attribute."""
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> Subscription:

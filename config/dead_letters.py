@@ -1,7 +1,7 @@
-"""The settings that decide whether a topic takes the dead letters of share groups.
+"""The settings that decide whether a topic accepts dead letters from share groups.
 
-The broker writes them with its own rights. So a topic takes them only if its name has the cluster's prefix, and if its
-own settings allow them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic.
+The broker writes them with its own permissions, so a topic must opt in: its name needs the cluster's prefix, and its
+settings must allow them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 
 
 def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:
-    """Returns the reason why a topic takes no dead letters. `is_enabled` is None for a topic that does not exist."""
+    """Returns why a topic cannot be a dead letter topic, or None. `is_enabled` is None if the topic does not exist."""
     if not name:
         return f"{TOPIC_NAME} is empty"
     if name.startswith("__"):

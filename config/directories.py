@@ -1,8 +1,8 @@
-"""Which folder a path outside ASCII means: the one that is written, or the one that Apache Kafka has made of it.
+"""Resolves non-ASCII directory paths: either as written, or as Apache Kafka has read them.
 
-Kafka reads a file as ISO-8859-1: of `Málaga`, saved as UTF-8, it makes the folder `MÃ¡laga`. With the same file its
-data has to be found there. Where both folders exist, the one that holds more wins; where they are alike, or neither
-exists, the one that is written. So data that lies under the written name goes on being used.
+Kafka reads a file as ISO-8859-1, so `Málaga` saved as UTF-8 becomes the directory `MÃ¡laga`. Its data must be found
+there with the same file. If both directories exist, the one with more content wins. On a tie, or if neither exists, the
+written name wins, so data under that name stays in use.
 """
 
 from __future__ import annotations
@@ -20,14 +20,15 @@ _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘
 
 
 def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str, list[str]]:
-    """Returns the value of one of PATH_KEYS with the folders that are to be used, and what there is to say about it.
+    """Returns the value of one of PATH_KEYS with the directories to use, and notices for the log.
 
-    Raises ConfigError for a folder whose name would begin and end with a quote, if there is none."""
+    Raises ConfigError for a directory name in quotes, unless such a directory exists.
+    """
     try:
         folders = _split(key, written)
         by_kafka = folders if as_latin_1 is None else _split(key, as_latin_1)
     except ConfigError:
-        return written, []  # Whoever reads the value tells what is wrong with it.
+        return written, []  # The error is reported when the value is parsed.
     if len(folders) != len(by_kafka):
         return written, []
     notices: list[str] = []
@@ -47,7 +48,7 @@ def is_quoted(text: str) -> bool:
 
 
 def escape_path(text: str) -> str:
-    """Returns a text as it can stand in a properties file, so that everyone reads it alike."""
+    """Escapes a text for a properties file, so that it reads the same in any encoding."""
     units = text.encode("utf-16-be", "surrogatepass")
     codes = (units[at] << 8 | units[at + 1] for at in range(0, len(units), 2))
     return "".join(chr(code) if 0x20 <= code < 0x7F and code != 0x5C else f"\\u{code:04x}" for code in codes)
@@ -59,14 +60,13 @@ def _split(key: str, text: str) -> list[str]:
 
 
 def _content(folder: str) -> tuple[bool, ...]:
-    """Returns what a folder holds. It compares greater where there is more: data of a node, anything, nothing, no
-    folder."""
+    """Ranks a directory by its content, from highest to lowest: a node's data, any file, empty, missing."""
     path = Path(folder)
     try:
         names = {entry.name for entry in path.iterdir()} if path.is_dir() else None
         has_data = any(path.glob(_META_PROPERTIES)) or any(path.glob(f"node*/{_META_PROPERTIES}"))
     except OSError:
-        return True, False, False  # It is there, and whoever opens it tells what is wrong with it.
+        return True, False, False  # It exists, and the error is reported when it is opened.
     return names is not None, bool(names), has_data
 
 

@@ -1,11 +1,10 @@
-"""Configuration that changes while the node runs: of topics, of brokers and of groups.
+"""Dynamic configuration of topics, brokers and groups.
 
-A topic's value is, first found: set on the topic, set dynamically on this broker, set dynamically for all brokers, set
-in the node's file, default; on the broker under the synonyms of the table below. `ConfigLayers` holds what a broker
-needs for that and hands out values, checks and the entries of DescribeConfigs. Pure; the texts come from the metadata
-image.
-Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`, `GroupConfig`, `ConfigHelper`
-(KIP-226, KIP-339, KIP-412, KIP-1142).
+A topic's value is the first one found of: the topic's own, this broker's dynamic value, the cluster-wide dynamic
+default, the node's file, the default. On the broker, the key has the synonyms in the table below. `ConfigLayers` holds
+these layers, and provides values, validation and DescribeConfigs entries. Pure; the dynamic values come from the
+metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`, `GroupConfig`,
+`ConfigHelper` (KIP-226, KIP-339, KIP-412, KIP-1142).
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ _MS_PER_MINUTE = 60 * 1000
 
 class Synonym(NamedTuple):
     name: str
-    factor: int = 1  # what a unit of this key is in the unit of the key it stands for
+    factor: int = 1  # converts this key's unit into that of the topic key
 
 
 def _log(*names: str) -> tuple[Synonym, ...]:
@@ -55,7 +54,7 @@ def _log(*names: str) -> tuple[Synonym, ...]:
     return tuple(Synonym(f"log.{name}", factors.get(name.rpartition(".")[2], 1)) for name in names)
 
 
-# Topic key -> the broker keys that stand for it, first set first.
+# Topic key -> the broker keys that give its default, by precedence.
 TOPIC_SYNONYMS: dict[str, tuple[Synonym, ...]] = {
     "cleanup.policy": _log("cleanup.policy"),
     "compression.type": (Synonym("compression.type"),),
@@ -90,7 +89,7 @@ TOPIC_SYNONYMS: dict[str, tuple[Synonym, ...]] = {
     "unclean.leader.election.enable": (Synonym("unclean.leader.election.enable"),),
 }
 
-# Group keys that no broker key stands for; all others are `group.` and the key.
+# Group keys without a broker default. For all others, the broker key is `group.` plus the key.
 _GROUP_KEYS_ALONE = {
     "errors.deadletterqueue.copy.record.enable",
     "errors.deadletterqueue.topic.name",
@@ -104,7 +103,7 @@ _STREAMS_ASSIGNORS = "group.streams.assignors"
 
 
 class ConfigSource(IntEnum):
-    """Where a value comes from, numbered as in DescribeConfigs answers."""
+    """Where a value comes from, numbered as in DescribeConfigs responses."""
 
     DYNAMIC_TOPIC = 1
     DYNAMIC_BROKER = 2
@@ -147,9 +146,10 @@ def _topic_default(config: NodeConfig, key: ConfigKey) -> ConfigValue:
 
 
 class ConfigLayers:
-    """The configuration of the node's file, and the dynamic values above it.
+    """The node's static configuration, and the dynamic values on top of it.
 
-    It never changes: new dynamic values make new layers."""
+    Immutable: new dynamic values create a new object.
+    """
 
     def __init__(
         self,
@@ -157,7 +157,7 @@ class ConfigLayers:
         cluster_default: Mapping[str, str] | None = None,
         broker: Mapping[str, str] | None = None,
     ) -> None:
-        """Leaves out the dynamic values that cannot be used. Raises ConfigError if the others contradict each other."""
+        """Skips unusable dynamic values. Raises ConfigError if the others contradict each other."""
         self.static = static
         self.cluster_default = usable_settings(cluster_default or {}, is_cluster_default=True)
         self.broker = usable_settings(broker or {}, is_cluster_default=False)
@@ -196,8 +196,8 @@ class ConfigLayers:
             raise ConfigError(f"remote.storage.enable = true: {REFUSALS['remote-storage']}")
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
-        """Raises ConfigError unless this broker can go on with these dynamic settings, for it or for all, in place of
-        the `stored` ones."""
+        """Raises ConfigError unless this broker can run with these dynamic settings, per-broker or cluster-wide, in
+        place of the `stored` ones."""
         for name, text in settings.items():
             if text != stored.get(name):
                 check_key(name, text, is_cluster_default=is_cluster_default)
@@ -205,7 +205,7 @@ class ConfigLayers:
         _raise_all(problems_of_change(self.effective, self.after(settings, is_cluster_default=is_cluster_default)))
 
     def after(self, settings: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
-        """Returns the configuration that other dynamic settings, for this broker or for all, would make."""
+        """Returns the configuration that would result from other per-broker or cluster-wide dynamic settings."""
         wanted = (settings, self.broker) if is_cluster_default else (self.cluster_default, settings)
         return self.static.reconfigured(merge_layers(self.static.original, *wanted))
 
@@ -233,8 +233,8 @@ class ConfigLayers:
         return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
-        """Returns the value of a key for a group that sets `overrides`. The broker's bounds may have become narrower
-        since, so the value is within them."""
+        """Returns the value of a key for a group that sets `overrides`, clamped to the broker's bounds, which may have
+        narrowed since it was set."""
         value = as_int(self._group_default(name))
         if name in overrides:
             value = as_int(_parsed_or(GROUP_KEYS[name], overrides[name], value))
@@ -281,14 +281,13 @@ class ConfigLayers:
         return entries
 
     def describe_broker(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
-        """Returns what is in force on this broker, with the keys of its listeners, and with keys that were set and
-        nobody knows."""
+        """Returns this broker's effective configuration, including listener keys and unknown keys that were set."""
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         keys = {**BROKER_KEYS, **{name: _broker_key(name) for name in texts}}
         return [self._describe_broker_key(key) for key in _select_keys(keys, names, texts)]
 
     def describe_cluster_default(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
-        """Returns what is set dynamically for all brokers, and nothing else."""
+        """Returns only the cluster-wide dynamic defaults."""
         keys = {name: _broker_key(name) for name in self.cluster_default}
         source = ConfigSource.DYNAMIC_DEFAULT_BROKER
         entries: list[ConfigEntry] = []
@@ -341,14 +340,14 @@ class ConfigLayers:
         if key.is_sensitive:
             value = None
         elif key.name in self.effective.values:
-            # A text is shown as it was written; what has another type, as it was understood.
+            # Strings are shown as written, and other types in their parsed form.
             value = format_value(self.effective.value(key.name))
         else:
             value = chain[0].value if chain else None
         return ConfigEntry(key, value, _first_source(chain), key.is_read_only, chain)
 
     def _broker_chain(self, name: str) -> list[EntrySynonym]:
-        """Returns everything that was set for a broker key or one of its synonyms. What wins comes first."""
+        """Returns all values set for a broker key or its synonyms, by precedence."""
         names = broker_synonyms(name)
         layers = (
             (self.broker, ConfigSource.DYNAMIC_BROKER),
@@ -366,12 +365,12 @@ class ConfigLayers:
             default = format_value(key.default) if key else None
             if default is not None:
                 chain.append(EntrySynonym(each, _display_value(each, default), ConfigSource.DEFAULT))
-        # As in Kafka: what stands in front of the key itself is about another key, even if its value is in force.
+        # As in Kafka, synonyms that precede the key itself are omitted, even if their value is in effect.
         return list(itertools.dropwhile(lambda entry: entry.name != name, chain))
 
 
 def broker_synonyms(name: str) -> list[str]:
-    """Returns the broker keys that are looked at for a broker key, itself included. The first that is set counts."""
+    """Returns the synonyms of a broker key, including itself. The first one that is set wins."""
     key = find_key(name)
     return [name, key.name] if key is not None and key.name != name else list(alternatives(name))
 
@@ -384,7 +383,7 @@ def _broker_key(name: str) -> ConfigKey:
 
 
 def _check_repetitions(key: ConfigKey | None, text: str) -> None:
-    """A file may repeat the values of a list, and what is stored already; new settings may not, as in Kafka."""
+    """Rejects duplicates in a new list value, as Kafka does. Files and stored values may have them."""
     if key is None or key.type is not Type.LIST or not text.strip():
         return
     if len(as_list(key.parse(text))) <= text.count(","):
@@ -415,8 +414,7 @@ def _parsed_or(key: ConfigKey, text: str, default: ConfigValue) -> ConfigValue:
 def _select_keys(
     keys: Mapping[str, ConfigKey], names: Iterable[str] | None, texts: Mapping[str, str]
 ) -> list[ConfigKey]:
-    """Returns the keys that were asked for by name, else all in the order of their names. Internal ones are among them
-    only if they are set."""
+    """Returns the requested keys, or else all keys sorted by name. Internal keys are included only if they are set."""
     wanted = keys.keys() if names is None else set(names)
     return [keys[name] for name in sorted(keys) if name in wanted and (not keys[name].internal or name in texts)]
 

@@ -1,7 +1,7 @@
-"""The topics that a node creates when it is up: KAFKA_CREATE_TOPICS, as wurstmeister/kafka has it.
+"""The topics that a node creates at startup: KAFKA_CREATE_TOPICS, as in wurstmeister/kafka.
 
-`orders:3:1,settings:1:1:compact`: name, partitions, replicas and cleanup.policy. What is left out is the broker's
-default. Each character of KAFKA_CREATE_TOPICS_SEPARATOR separates topics; a comma does if there is none.
+`orders:3:1,settings:1:1:compact`: name, partitions, replicas and cleanup.policy. Omitted parts get the broker's
+default. Each character of KAFKA_CREATE_TOPICS_SEPARATOR separates topics; the default is a comma.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ VARIABLE = "KAFKA_CREATE_TOPICS"
 SEPARATOR_VARIABLE = "KAFKA_CREATE_TOPICS_SEPARATOR"
 BROKER_DEFAULT = -1
 
-# As bash quotes a line feed, which YAML may have made one already.
+# Bash's quoting of a newline, which YAML may already have unescaped.
 _ESCAPED = {r"$'\n'": "\n", "$'\n'": "\n"}
 _MAX = 32767
 

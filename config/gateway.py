@@ -1,4 +1,4 @@
-"""Which services of the gateway a node offers, where, and by which of its listeners they reach the cluster."""
+"""Decides which gateway services a node offers, on which ports, and through which listener they reach the cluster."""
 
 from __future__ import annotations
 
@@ -25,16 +25,17 @@ class ServiceBinding(NamedTuple):
     ports: Sequence[int]
     """The service gets the first that is free."""
     properties: Mapping[str, str]
-    """Those of its own file."""
+    """The properties from the service's own file."""
 
 
 def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
-    """Yields the services of a node. Raises ConfigError if the file of one cannot be read.
+    """Yields the services of a node. Raises ConfigError if a service's file cannot be read.
 
-    A node has them without being asked only if nobody has said how it listens either."""
+    They are enabled by default only on a single node whose listeners the user has not configured.
+    """
     listeners = config.sources.get("listeners")
     is_plain = listeners in (BUILT_IN, "--port") and is_single_node(config)
-    # Commands and clients take the registry at the usual port for that of the node at the usual port.
+    # Commands and clients assume that the registry on the default port belongs to the node on the default port.
     usual = {api.name: (api.port, 0) if listeners == BUILT_IN else (0,) for api in APIS.values()}
     for name, key, port, host, file in (
         (CONSOLE, CONSOLE_PORT, config.console_port, config.console_host, None),
@@ -64,7 +65,8 @@ def protocols_of(offer: ServiceBinding) -> Sequence[str]:
     api = APIS.get(offer.name)
     if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in offer.properties):
         return [api.protocol(offer.properties)]
-    # These need no login of their own. Where clients log in, visitors do: an open listener may be for nodes alone.
+    # These services need no credentials of their own. SASL comes first, so that their users must authenticate like
+    # other clients: an open listener may be meant only for other nodes.
     return ["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"]
 
 
@@ -75,7 +77,7 @@ def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: S
         for each in endpoints
         if each.security_protocol in protocols and not config.is_controller_listener(each.listener_name)
     ]
-    # The addresses that other listeners advertise may be of use outside a container only.
+    # Other listeners may advertise addresses that work only outside a container.
     best = min(
         fitting,
         key=lambda each: (
@@ -96,7 +98,7 @@ def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
 
 
 def client_properties(config: NodeConfig, listener: Endpoint) -> dict[str, str]:
-    """Returns the properties of a client of the listener. They have no login: the node's own stays with the node."""
+    """Returns client properties for the listener. They never include the node's own credentials."""
     properties = config.listener_properties(listener.listener_name)
     trust = {key: text for key, text in properties.items() if key.startswith(_TRUST_KEY_PREFIXES)}
     return {

@@ -1,7 +1,6 @@
-"""What users tell Kafka's processes with -D, in the variable KAFKA_OPTS, and what counts here, too.
+"""Java system properties (-D) from KAFKA_OPTS that also apply here, where they are ordinary keys.
 
-Java's system properties are keys like others here. Counterpart: kafka-run-class.sh, and System.getProperty in JaasUtils
-and BrokerSecurityConfigs.
+Counterpart: kafka-run-class.sh, and System.getProperty in JaasUtils and BrokerSecurityConfigs.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Listeners: the addresses a node listens on and those it tells others to use.
+"""Parses listeners and advertised listeners.
 
 Pure text handling, no sockets: a host of None stands for every interface, a port of 0 for one that the node picks when
-it opens the listener. Names are upper case, as Kafka keeps them. Which listener is for what follows from
+it opens the listener. Names are upper case, as Kafka keeps them. The role of each listener follows from
 `controller.listener.names` and `inter.broker.listener.name`. Counterpart: `SocketServerConfigs`, `AbstractKafkaConfig`,
 `KafkaConfig.effectiveAdvertised...Listeners`, `QuorumConfig` (KIP-103, KIP-291, KIP-853).
 """
@@ -79,7 +79,7 @@ def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, st
 
 
 def problem_with_ports(endpoints: Iterable[Endpoint]) -> str | None:
-    """Returns what is wrong with the ports. Two listeners may share a port only as one IPv4 and one IPv6 address."""
+    """Returns an error if two listeners share a port, which only an IPv4 and an IPv6 address may do."""
     by_port: dict[int, list[Endpoint]] = {}
     for endpoint in endpoints:
         if endpoint.port:
@@ -103,7 +103,7 @@ def parse_protocol_map(key: str, text: str) -> dict[str, str]:
 
 
 def parse_map(key: str, text: str) -> dict[str, str]:
-    """Returns the name:value pairs of a text with commas between. The value is what follows the last colon."""
+    """Returns the pairs of a comma-separated name:value list. The value starts after the last colon."""
     pairs: dict[str, str] = {}
     joined = _WITHOUT_COMMA.search(text)
     if joined is not None:
@@ -121,9 +121,10 @@ def parse_map(key: str, text: str) -> dict[str, str]:
 def effective_protocol_map(
     protocols: dict[str, str], is_explicit: bool, controller_names: list[str], listener_entries: list[str]
 ) -> dict[str, str]:
-    """Returns the map that is in force.
+    """Returns the effective protocol map.
 
-    As long as all is in plain text and no map is written, controller listeners need no entry in it."""
+    If no map is set and all listeners are plaintext, controller listeners need no entry.
+    """
     secured = {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}
     names = {entry.partition(":")[0].upper() for entry in listener_entries}
     if is_explicit or secured & names or secured & set(controller_names):

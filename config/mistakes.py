@@ -1,7 +1,7 @@
-"""Settings of a file that may not say what they were meant to: no keys, of a shell or another format, in quotes.
+"""Detects likely mistakes in a properties file: misspelt keys, shell syntax or another format, quoted values.
 
-Apache Kafka passes them over, or takes them as they are. So it is here, and they are named: in a warning, or behind the
-reasons why a configuration cannot be used. Pure.
+Like Apache Kafka, the node ignores such keys and takes such values literally. But it names them in a warning, or after
+the errors of an invalid configuration. Pure.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ASSIGNMENT = re.compile(r"(?:-\w+\s+)*[\"']?([A-Za-z][\w.-]*)\s*=")
 
 
 def unknown_key_warning(name: str, value: str, source: str) -> str:
-    """Returns a warning about a key that nobody knows. `source` is put behind the name, and says where it stands."""
+    """Returns a warning about an unknown key. `source` follows the name, and says where the key was set."""
     if zookeeper_keys([name]):
         return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
     similar = similar_key(_assigned(name, value) or name)
@@ -34,8 +34,8 @@ def unknown_key_warning(name: str, value: str, source: str) -> str:
 
 
 def misspelt_folders(config: NodeConfig) -> list[str]:
-    """Returns the reasons against unknown keys that may have been meant to say where the data lies. With the default
-    in their place, a node would begin an empty cluster beside its data."""
+    """Returns errors for unknown keys that look like a misspelt data directory key. With the default directory, the
+    node would create an empty cluster instead of opening its data."""
     found = []
     for name in unknown_keys(config):
         meant = similar_key(_assigned(name, config.original[name]) or name)
@@ -45,7 +45,7 @@ def misspelt_folders(config: NodeConfig) -> list[str]:
 
 
 def joined_folders(config: NodeConfig) -> list[str]:
-    """Returns the reasons against folders whose names look like several paths, unless they are there."""
+    """Returns errors for missing directories whose names look like several paths."""
     return [
         f"log.dirs = {folder}{config.describe_source('log.dirs')}: folders are separated by commas, and there is none "
         "of this name"
@@ -55,9 +55,9 @@ def joined_folders(config: NodeConfig) -> list[str]:
 
 
 def hints(entries: Sequence[FileProperty]) -> list[str]:
-    """Returns hints at what may have kept a file from being understood."""
+    """Returns hints about why a file may have been misread."""
     if zookeeper_keys(entry.key for entry in entries):
-        return []  # That is said, and explains the rest.
+        return []  # That error is already reported, and explains the rest.
     unknown = [entry for entry in entries if find_key(entry.key) is None and refused_unknown(entry.key) is None]
     said = [unknown_key_warning(entry.key, entry.value, f" (line {entry.line})") for entry in unknown[:HINTS_MAX]]
     if len(unknown) == len(entries):
@@ -66,7 +66,7 @@ def hints(entries: Sequence[FileProperty]) -> list[str]:
 
 
 def value_warning(entry: FileProperty) -> str | None:
-    """Returns a warning about the value of a known key, where it is not what it looks like."""
+    """Returns a warning if the value of a known key will be read differently from how it looks."""
     key = BROKER_KEYS[entry.key]
     if key.is_sensitive:
         return None
@@ -81,8 +81,8 @@ def value_warning(entry: FileProperty) -> str | None:
 
 
 def similar_key(name: str) -> str | None:
-    """Returns the key that an unknown name may have been meant to be."""
-    from difflib import get_close_matches  # by those alone who have made a mistake
+    """Returns the known key that is most similar to an unknown name, or None."""
+    from difflib import get_close_matches  # imported only after a mistake
 
     plain = name.lower().replace("_", ".").removeprefix(_VARIABLE)
     matches = get_close_matches(plain, BROKER_KEYS, 1, 0.8)
@@ -90,6 +90,6 @@ def similar_key(name: str) -> str | None:
 
 
 def _assigned(name: str, value: str) -> str | None:
-    """Returns what a line such as `export KAFKA_LOG_DIRS=/data` sets, whose first word is taken for a key."""
+    """Returns the variable in a line such as `export KAFKA_LOG_DIRS=/data`, whose first word was parsed as the key."""
     match = _ASSIGNMENT.match(value) if name.lower() in _SHELL_WORDS else None
     return match.group(1) if match else None

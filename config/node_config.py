@@ -1,8 +1,8 @@
 """NodeConfig: the configuration of one node, every key parsed to its type and reachable as an attribute.
 
 `config.num_partitions` is the key `num.partitions`: dots and dashes become underscores (attributes.py has the types). A
-few attributes say more than the bare value of their key, because the key has a synonym or an inner structure; those are
-declared below. `values` has each key's bare value, `original` the texts as they were written. Immutable once built;
+few attributes hold more than the raw value of their key, because the key has a synonym or an inner structure; those are
+declared below. `values` has each key's raw value, `original` the texts as they were written. Immutable once built;
 dynamic changes make a new one (`reconfigured`). Counterpart: `KafkaConfig`.
 """
 
@@ -75,7 +75,7 @@ class NodeConfig(BrokerAttributes):
     broker_id: int
     process_roles: frozenset[str]
     listeners: list[Endpoint]  # all that this node opens
-    advertised_listeners: list[Endpoint]  # what clients and brokers are told; no controller listeners
+    advertised_listeners: list[Endpoint]  # for clients and brokers; no controller listeners
     controller_listener_names: list[str]
     early_start_listeners: list[str]
     inter_broker_listener_name: str
@@ -87,7 +87,7 @@ class NodeConfig(BrokerAttributes):
     log_dirs: list[str]  # absolute
     cordoned_log_dirs: list[str]
     metadata_log_dir: str
-    log_retention_ms: int  # -1: for ever
+    log_retention_ms: int  # -1: no limit
     log_roll_ms: int
     log_roll_jitter_ms: int
     log_flush_interval_ms: int
@@ -111,7 +111,7 @@ class NodeConfig(BrokerAttributes):
         self._derive()
 
     def value(self, name: str) -> ConfigValue:
-        """Returns the value of a key, without a look at its synonyms."""
+        """Returns the value of a key, ignoring its synonyms."""
         return self.values[name]
 
     def listener_value(self, listener_name: str, name: str) -> ConfigValue:
@@ -121,14 +121,15 @@ class NodeConfig(BrokerAttributes):
         return self.values[name] if text is None else BROKER_KEYS[name].parse(text)
 
     def listener_properties(self, listener_name: str) -> dict[str, str]:
-        """Returns the texts of all keys as they stand for one listener.
+        """Returns all settings as they apply to one listener.
 
-        What begins with `listener.name.NAME.` is without that, and above the others."""
+        Keys with the prefix `listener.name.NAME.` lose the prefix, and override the others.
+        """
         prefix = f"listener.name.{listener_name.lower()}."
         own = {name[len(prefix) :]: text for name, text in self.original.items() if name.startswith(prefix)}
         properties = {**self.original, **own}
         if self.listener_security_protocol_map.get(listener_name) == "SASL_SSL" and CLIENT_AUTH not in own:
-            # As in Kafka: who logs in needs no certificate, unless this very listener asks for one.
+            # As in Kafka, SASL clients need no certificate, unless this listener itself requires one.
             properties.pop(CLIENT_AUTH, None)
         return properties
 
@@ -153,7 +154,7 @@ class NodeConfig(BrokerAttributes):
 
     @property
     def advertised_controller_listeners(self) -> list[Endpoint]:
-        """The endpoints that this controller tells others, in the order of controller.listener.names."""
+        """The endpoints that this controller advertises, in the order of controller.listener.names."""
         advertised = {endpoint.listener_name: endpoint for endpoint in self._endpoints_of("advertised.listeners")}
         opened = {endpoint.listener_name: endpoint for endpoint in self.listeners}
         found: list[Endpoint] = []
@@ -166,7 +167,7 @@ class NodeConfig(BrokerAttributes):
         return found
 
     def reconfigured(self, original: Mapping[str, str]) -> NodeConfig:
-        """Returns the configuration that other texts in place of `original` make."""
+        """Returns a new configuration with other settings in place of `original`."""
         return NodeConfig(original, self.sources, self.insecure_ignore)
 
     def describe_source(self, name: str) -> str:
@@ -182,7 +183,7 @@ class NodeConfig(BrokerAttributes):
         for key in BROKER_KEYS.values():
             text = self.original.get(key.name)
             if key.name in (METRICS_PORT, *GATEWAY_PORTS) and text is not None and not text.strip():
-                text = NO_PORT  # As compose files switch things off: KAFKA_METRICS_PORT= with nothing behind it.
+                text = NO_PORT  # Compose files disable a port with an empty value: KAFKA_METRICS_PORT=
             if text is None and key.is_required:
                 if not of_zookeeper:
                     problems.append(f"{key.name} is not set, and has no default: {key.documentation}")
@@ -225,7 +226,7 @@ class NodeConfig(BrokerAttributes):
         )
         self.listener_security_protocol_map = self.requested_security_protocols
         if PROTOCOL_MAP in self.insecure_ignore:
-            # The flag is from a time when nothing else was served; who has it goes on with plain text, and tells so.
+            # The flag predates TLS and SASL support. A node that has it keeps serving plaintext, and says so.
             self.listener_security_protocol_map = dict.fromkeys(self.requested_security_protocols, "PLAINTEXT")
         self.listeners = self._endpoints_of("listeners")
         written = self._endpoints_of("advertised.listeners") or self.listeners

@@ -1,7 +1,7 @@
-"""Listeners where other machines can do everything, without a word of who they are.
+"""Warns about listeners that give other machines full access without authentication.
 
-Apache Kafka says nothing about them. A node is often started on a laptop first and on a network later, with the same
-file; the log should say what that means. Pure functions over a NodeConfig.
+Apache Kafka has no such warning. A node often starts on a laptop and later moves to a network with the same file. Pure
+functions over a NodeConfig.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def open_listener_warnings(config: NodeConfig) -> list[str]:
 
 
 def _is_open(config: NodeConfig, endpoint: Endpoint) -> bool:
-    """Whether nobody has to say who they are."""
+    """Whether clients can connect without authenticating."""
     protocol = config.listener_security_protocol_map[endpoint.listener_name]
     if protocol != "SSL":
         return protocol == "PLAINTEXT"
@@ -39,7 +39,8 @@ def _is_open(config: NodeConfig, endpoint: Endpoint) -> bool:
 
 
 def _is_reachable(host: str | None) -> bool:
-    """Whether other machines may get there. Of a name other than localhost nobody knows before it is resolved."""
+    """Whether other machines may be able to connect. Any name but localhost counts, since names are not resolved
+    here."""
     if host is None:
         return True
     try:

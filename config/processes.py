@@ -1,16 +1,15 @@
-"""One configuration for several nodes on one host: what each of them is told beyond what the user said.
+"""Derives the settings of several nodes on one host from one configuration.
 
-`barnabas serve --processes N` makes N nodes of one configuration, counted from 0. Number k has
+`barnabas serve --processes N` runs N nodes, numbered from 0. Node k has
 
 - `node.id` + 1000 k, so hosts may be numbered 1, 2, 3, ...
-- every port, of `listeners`, `advertised.listeners` and `metrics.port`, + 10 k; 0 and -1 stay what they are
-- a folder `node<its id>` in each of `log.dirs`, in `metadata.log.dir` and for `cordoned.log.dirs`
-- `broker.rack` as it was set, or else the name of the host, so that replicas are spread over hosts
-- `process.roles` as they were set where k is 0, and `broker` else: one voter a host, for the host fails as a whole.
+- every port of `listeners`, `advertised.listeners` and `metrics.port` + 10 k; 0 and -1 are unchanged
+- a subdirectory `node<its id>` in each of `log.dirs`, in `metadata.log.dir` and for `cordoned.log.dirs`
+- the configured `broker.rack`, or else the host name, so that replicas are spread over hosts
+- the configured `process.roles` if k is 0, and otherwise `broker`: one voter per host, since a host fails as a whole.
 
-With no file, internal topics get as many replicas as Apache Kafka gives them, if there are as many nodes.
-What the user has not set counts as not set for each of the nodes, too, whatever it is.
-Pure: a NodeConfig in, texts out. Apache Kafka has no counterpart.
+Without a file, internal topics get Apache Kafka's default replication factor if there are enough nodes. A key that the
+user has not set counts as unset on every node. Pure: a NodeConfig in, settings out. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -56,12 +55,13 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
     if config.metrics_port > 0:
         settings[METRICS_PORT] = str(config.metrics_port + PORTS_APART * number)
     if number:
-        settings |= {key: NO_PORT for key in GATEWAY_PORTS if key in config.original}  # One serves the whole cluster.
+        # One gateway serves the whole cluster.
+        settings |= {key: NO_PORT for key in GATEWAY_PORTS if key in config.original}
     return settings
 
 
 def check_processes(config: NodeConfig, count: int) -> None:
-    """Raises ConfigError if there cannot be so many nodes of the configuration."""
+    """Raises ConfigError if the configuration cannot be run as this many nodes."""
     if not 1 <= count <= MAX_PROCESSES:
         raise ConfigError(f"--processes {count}: must be from 1 to {MAX_PROCESSES}")
     if not config.is_broker:
@@ -99,7 +99,7 @@ def check_ports(configs: Iterable[NodeConfig]) -> None:
 
 
 def _replicas(config: NodeConfig, count: int) -> dict[str, str]:
-    """Returns how many replicas internal topics get where that is as for a node without a file."""
+    """Returns the replication factor of internal topics for nodes without a file."""
     replicas = {
         **dict.fromkeys((*_REPLICAS, _SHARE_REPLICAS), min(3, count)),
         **dict.fromkeys(_MIN_ISR, max(1, min(2, count - 1))),

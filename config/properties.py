@@ -1,8 +1,8 @@
-"""From a file, the environment and the command line to a NodeConfig.
+"""Loads a NodeConfig from a file, the environment and the command line.
 
-The file has the format of `java.util.Properties`. Later sources win: file, then the environment (variables.py),
-then `--override`. With no file, `single_node.py` supplies the settings of a node that is a cluster by itself.
-Everything that is wrong is reported at once, before anything is opened.
+The file has the format of `java.util.Properties`. Later sources win: the file, then the environment (variables.py),
+then `--override`. Without a file, `single_node.py` supplies single-node defaults. All errors are reported at once,
+before anything is opened.
 """
 
 from __future__ import annotations
@@ -37,7 +37,8 @@ class LoadedConfig(NamedTuple):
 
 
 class UsesZooKeeperError(ConfigError):
-    """The settings are those of a broker with ZooKeeper. They lack roles and quorum until the node has asked there."""
+    """The settings are for a ZooKeeper-based broker. Roles and quorum are unknown until the node has asked
+    ZooKeeper."""
 
     def __init__(self, given: Mapping[str, str], load: Callable[[Mapping[str, str]], LoadedConfig]) -> None:
         """`load` takes the complete settings in place of `given`, and raises ConfigError."""
@@ -57,10 +58,11 @@ def load_node_config(
     derived: Iterable[str] = (),
     is_for_serving: bool = True,
 ) -> LoadedConfig:
-    """Returns the configuration of this node, checked. Raises ConfigError.
+    """Returns this node's validated configuration. Raises ConfigError.
 
-    With None for `environ` the environment is left out. `at_port` is what `--port` asks for. `derived` is what
-    processes.py makes of all else, and above it. With `is_for_serving` there are warnings about keys without effect."""
+    An `environ` of None ignores the environment. `at_port` has the settings of `--port`. `derived` has the settings
+    from processes.py, which override all others. `is_for_serving` adds warnings about keys without effect.
+    """
     settings = _Settings()
     if file is not None:
         settings.add_file(file)
@@ -101,14 +103,14 @@ def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str]
 
 
 class _Settings:
-    """The settings that were read so far, where each was written, and what was odd about it."""
+    """The settings read so far, with their sources and warnings."""
 
     def __init__(self) -> None:
         self.texts: dict[str, str] = {}
         self.sources: dict[str, str] = {}
         self.warnings: list[str] = []
         self.suspect_values: list[str] = []
-        """Values of the file that may not mean what they look like."""
+        """Warnings about values in the file that may be read differently from how they look."""
         self._of_file: list[FileProperty] | None = None
         self._defaults: dict[str, str] = {}
 
@@ -154,7 +156,7 @@ class _Settings:
             self._set(METRICS_PORT, settings[METRICS_PORT], BUILT_IN)
 
     def derive_listeners(self) -> None:
-        """Derives `listeners` from what the environment advertises, where nothing else is said."""
+        """Derives `listeners` from the environment's advertised listeners, unless it is set."""
         source = self.sources.get("advertised.listeners", "")
         is_broker = self.texts.get("process.roles", "broker").strip() != "controller"
         if source.startswith(SOURCE) and "listeners" not in self.texts and is_broker:
@@ -173,7 +175,8 @@ class _Settings:
             return False
         for key, (value, source) in found.items():
             self._set(key, value, source)
-        self.sources.setdefault("listeners", f"by {CONNECT}")  # Unlike a node without settings, it has no gateway.
+        # Unlike a node with default listeners, it has no gateway.
+        self.sources.setdefault("listeners", f"by {CONNECT}")
         place = {} if "log.dir" in self.texts else {"log.dirs": DATA_DIRECTORY}
         for key, value in ({} if has_file else {**self._defaults, **place}).items():
             if key not in self.texts:
@@ -182,14 +185,15 @@ class _Settings:
 
     def add_single_node(self) -> None:
         for key, value in {**self._defaults, **single_node_settings(self.texts)}.items():
-            # The listeners that were set come back from there, with the controller's if there was none.
+            # The user's listeners are returned too, with a controller listener added if there was none.
             if key not in self.texts or key in COMPLETED_KEYS:
                 self._set(key, value, self.sources.get(key, BUILT_IN))
 
     def check_file(self) -> None:
-        """Chooses the folders that the file's paths mean, and notes what may be a mistake.
+        """Resolves the file's directory paths, and records likely mistakes.
 
-        It looks only at values that are in force in the end."""
+        Only values that are not overridden are checked.
+        """
         for key, entry in {entry.key: entry for entry in self._of_file or ()}.items():
             if self.texts.get(key) != entry.value or key not in BROKER_KEYS:
                 continue
@@ -201,13 +205,13 @@ class _Settings:
             self.suspect_values += [f"{key} ({self.sources[key]}): {each}" for each in news]
 
     def add_derived(self, derived: Iterable[str]) -> None:
-        """Adds settings that were made of the others. What nobody has set still counts as set by nobody."""
+        """Adds derived settings. A key that the user did not set still counts as unset."""
         for each in derived:
             key, _, value = each.partition("=")
             self._set(key, value, self.sources.get(key, BUILT_IN))
 
     def hints_about_file(self) -> list[str]:
-        """Returns what may explain why the configuration cannot be used."""
+        """Returns hints that may explain why the configuration is invalid."""
         return [] if self._of_file is None else [*hints(self._of_file), *self.suspect_values]
 
     def _set(self, key: str, value: str, source: str) -> None:
@@ -216,7 +220,7 @@ class _Settings:
 
 
 def _check_effects(config: NodeConfig) -> list[str]:
-    """Returns warnings about settings without effect. Raises ConfigError for those that must not be without effect."""
+    """Returns warnings about settings without effect. Raises ConfigError for settings that must not be ignored."""
     refused = refusals(config)
     fatal = {name: reason for name, reason in refused.items() if name not in config.insecure_ignore}
     if fatal:

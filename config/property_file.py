@@ -1,9 +1,9 @@
-"""How a properties file is read from the disk: in whatever form people have saved it.
+"""Reads a properties file in any common encoding.
 
-Java reads bytes as ISO-8859-1, one character each. People save UTF-8 and, from Windows, UTF-16, with marks in front,
-blanks that only look like some, and at times the wrong file. What is meant is read, and what Apache Kafka takes the
-same bytes for stands beside it: where they name a folder, that may be the one that it has made (directories.py). What
-can be no properties file is refused with the cause.
+Java reads the bytes as ISO-8859-1. Users save UTF-8 or, on Windows, UTF-16, with byte order marks and Unicode
+whitespace, and sometimes pass the wrong file. This module returns the intended text together with Apache Kafka's
+reading of the same bytes, because Kafka may have created a directory under that name (directories.py). Anything that
+cannot be a properties file is rejected with the reason.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from config.text_file import decode_text
 
 _MARKUP = {"{": "JSON", "<": "XML or HTML"}
 
-# Blanks of word processors and web pages, to which Java gives no meaning; some have no width.
+# Whitespace from word processors and web pages that Java does not recognize; some of it has no width.
 _UNICODE_WHITESPACE = "\x85\xa0\u1680\u2000-\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
 _ODD_EDGES = re.compile(
     rf"^[\s{_UNICODE_WHITESPACE}]+|[\s{_UNICODE_WHITESPACE}]+$|(?<=,)[\s{_UNICODE_WHITESPACE}]+|[\s{_UNICODE_WHITESPACE}]+(?=,)"
@@ -30,7 +30,7 @@ class FileProperty(NamedTuple):
     key: str
     value: str
     line: int
-    as_latin_1: str | None  # what Apache Kafka reads, where that is another text
+    as_latin_1: str | None  # the value as Apache Kafka reads it, if different
 
 
 def read_properties(file: Path) -> list[FileProperty]:

@@ -28,7 +28,7 @@ def parse_properties(text: str) -> Iterator[Property]:
 
 
 def comment_out(text: str, keys: Collection[str]) -> str:
-    """Returns a .properties text without the settings of these keys: their lines are comments then."""
+    """Returns a .properties text with the lines of these keys commented out."""
     lines = _lines(text)
     for key, _, line in list(parse_properties(text)):
         if key not in keys:

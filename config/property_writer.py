@@ -1,4 +1,4 @@
-"""Settings as the text of a .properties file, which `java.util.Properties` and Barnabas read alike in any encoding."""
+"""Writes settings as a .properties file that `java.util.Properties` and Barnabas read identically in any encoding."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ _LETTERS = {"\t": "t", "\n": "n", "\r": "r", "\f": "f"}
 
 
 def settings_to_write(config: NodeConfig) -> str:
-    """Returns the settings that a node needs in a file to have this configuration, as a text.
+    """Returns the settings that a file needs to reproduce this configuration.
 
-    What nobody has set and has no effect is left out."""
+    Keys without effect are omitted, unless the user set them.
+    """
     written: dict[str, str] = {}
     for name, text in config.original.items():
         key = find_key(name)
@@ -29,7 +30,7 @@ def as_properties(settings: Mapping[str, str]) -> str:
 
 
 def _escaped(text: str, *, is_key: bool = False) -> str:
-    """Escapes only what has to be escaped, for people read the file and search it."""
+    """Escapes as little as possible, because people read and search the file."""
     written = []
     for position, character in enumerate(text):
         if character == " " and (is_key or position == 0):

@@ -1,7 +1,6 @@
-"""The services of the gateway, and the names by which their settings are known.
+"""The gateway's services, and the names of their settings.
 
-Registry and REST proxy take the properties and the variables of Confluent's, so that files and containers stay as they
-are.
+The registry and the REST proxy accept Confluent's properties and variables, so existing files and containers work.
 """
 
 from __future__ import annotations
@@ -11,18 +10,18 @@ from typing import Final, NamedTuple
 
 CONSOLE: Final = "console"
 CONSOLE_PORTS: Final = (8080, *range(8083, 8100), 0)
-"""People look for a schema registry and a REST proxy at the two that are left out."""
+"""8081 and 8082 are skipped, because users expect a schema registry and a REST proxy there."""
 
 
 class ServiceSpec(NamedTuple):
     name: str
-    """That of its command, and of its keys in a node's file."""
+    """The name of its command, also used in its keys in a node's file."""
     title: str
     port: int
     variables: str
     """Its environment variables begin with this."""
     java_variable: str
-    """Confluent's scripts pass this variable to Java. It may name a file with logins."""
+    """Confluent's scripts pass this variable to Java. It may name a JAAS file."""
     client: str
     """The properties of its own Kafka client begin with this."""
 
@@ -31,7 +30,7 @@ class ServiceSpec(NamedTuple):
         return f"{self.client}bootstrap.servers"
 
     def client_properties(self, properties: Mapping[str, str]) -> dict[str, str]:
-        """Returns the properties of its Kafka client, under the names that every client has."""
+        """Returns the properties of its Kafka client, without their prefix."""
         return {key.removeprefix(self.client): text for key, text in properties.items() if key.startswith(self.client)}
 
     def protocol(self, properties: Mapping[str, str]) -> str:

@@ -1,9 +1,9 @@
-"""The settings of a node that was given no file: one broker and controller, a cluster by itself, on the loopback.
+"""Defaults for a node without a file: a single-node cluster on loopback, both broker and controller.
 
-They are defaults below everything that the user said, and bow to it: whoever names other listeners keeps a controller
-listener, and whoever describes a cluster (one role, voters, bootstrap servers) gets none of them, because one replica
-of the internal topics is right for one node only. A directory is formatted by itself only for such a single node, see
-`is_single_node`. Counterpart: `config/server.properties` of Apache Kafka with `kafka-storage format --standalone`.
+The user's settings override them. Custom listeners still get a controller listener. Settings that describe a cluster
+(one role, voters, bootstrap servers) disable these defaults, because one replica of the internal topics is right only
+for one node. Only such a single node formats its directories automatically; see `is_single_node`. Counterpart:
+`config/server.properties` of Apache Kafka with `kafka-storage format --standalone`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ FREE_CONTROLLER_LISTENER = "CONTROLLER://127.0.0.1:0"
 DATA_DIRECTORY = "data"
 _METRICS_ABOVE = 9404 - 9092
 
-# Keys that users may have set without the controller's part, for nobody has told them of a controller.
+# Keys that get the controller's entry added, since the user may not know that there is a controller listener.
 COMPLETED_KEYS = frozenset({"listeners", "listener.security.protocol.map"})
 
 _QUORUM_KEYS = frozenset({"controller.quorum.voters", "controller.quorum.bootstrap.servers"})
@@ -41,9 +41,10 @@ _ONE_NODE = {
 
 
 def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
-    """Returns the settings of a node that `--port` puts beside one at the usual ports. Port 0 stands for free ones.
+    """Returns the settings for `--port`, which runs a node beside one on the default ports. Port 0 picks free ports.
 
-    The controller takes a free port, unless other nodes have to find it."""
+    The controller takes a free port, unless other nodes have to find it.
+    """
     listeners = [f"PLAINTEXT://127.0.0.1:{port}"]
     if has_others:
         listeners.append(f"CONTROLLER://127.0.0.1:{port and port + 1}")
@@ -52,9 +53,11 @@ def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
 
 
 def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
-    """Returns the defaults for a node without a file. `given` are the settings of environment and command line.
+    """Returns the defaults for a node without a file. `given` are the settings from the environment and the command
+    line.
 
-    Where `given` describes a cluster, only the place of the data is added."""
+    If `given` describes a cluster, only the data directory is added.
+    """
     settings = {"log.dirs": DATA_DIRECTORY} if "log.dir" not in given else {}
     if _QUORUM_KEYS & given.keys() or not set(_list_of(given, "process.roles", "broker,controller")) >= _BOTH_ROLES:
         return settings
@@ -79,10 +82,11 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
-    """Returns what listeners of other names than PLAINTEXT need and the user has no reason to know of.
+    """Returns the implied settings that listeners with names other than PLAINTEXT need.
 
-    That is a protocol for the controller's, and a listener for brokers to talk over. What is wrong with such listeners
-    is then told about them."""
+    These are the controller listener's protocol and the inter-broker listener. Errors then refer to the user's own
+    listeners instead of these keys.
+    """
     protocol_map = BROKER_KEYS["listener.security.protocol.map"]
     inter_broker = ("inter.broker.listener.name", "security.inter.broker.protocol")
     settings: dict[str, str] = {}
@@ -100,7 +104,7 @@ def listener_settings(given: Mapping[str, str], written: list[str], controller_n
 
 
 def is_single_node(config: NodeConfig) -> bool:
-    """Tells whether the quorum, as far as the configuration says, consists of this node alone."""
+    """Whether the quorum, as far as the configuration says, consists of this node alone."""
     return config.is_controller and not other_controllers(config)
 
 
@@ -119,10 +123,11 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 
 
 def is_own_host(host: str) -> bool:
-    """Tells whether a name or an address is this machine's.
+    """Whether a host name or address belongs to this machine.
 
-    Names are not looked up. One that stands for several controllers may have the address of the first one alone while
-    the others are not there yet."""
+    Names are not resolved: a name for several controllers may resolve to only the first while the others are not up
+    yet.
+    """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True
     try:
@@ -133,7 +138,7 @@ def is_own_host(host: str) -> bool:
 
 
 def has_address(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
-    """Tells whether the address is this machine's. The system lets a socket have no other."""
+    """Whether the address belongs to this machine, which is true if a socket can bind it."""
     try:
         with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM) as probe:
             probe.bind((str(address), 0))

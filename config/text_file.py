@@ -1,4 +1,4 @@
-"""Text files in whatever encoding people have saved them."""
+"""Decodes text files in any common encoding."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _BINARY_FORMATS = {
     b"7z\xbc\xaf": "a 7-Zip archive",
     b"%PDF": "a PDF document",
 }
-# The mark of UTF-32 begins with that of UTF-16.
+# The byte order mark of UTF-32 starts with that of UTF-16, so it comes first.
 _BYTE_ORDER_MARKS = {
     codecs.BOM_UTF8: "utf-8",
     codecs.BOM_UTF32_LE: "utf-32-le",
@@ -43,9 +43,10 @@ def decode_text(data: bytes, what: str) -> tuple[str, bool]:
 
 
 def _unmarked_utf_16(data: bytes) -> str | None:
-    """Returns the encoding of a UTF-16 text without a mark, if it is one.
+    """Returns the encoding of a UTF-16 text without a byte order mark, or None.
 
-    Its characters are mostly of ASCII, and so have a NUL each. Read in the wrong order they are anything but."""
+    Most of its characters are ASCII, and so contain a NUL byte. In the wrong byte order, they are not ASCII.
+    """
     if b"\0" not in data or len(data) % 2:
         return None
     for encoding in ("utf-16-le", "utf-16-be"):

@@ -1,10 +1,10 @@
-"""What the variables of the environment say about this node.
+"""Reads a node's settings from environment variables.
 
-Those of Apache Kafka's images are read alike, so that a compose file needs no change: `KAFKA_LOG_DIRS` (apache/kafka,
-confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) are the key `log.dirs`, and the host names and ports of
-older images become listeners. Much else begins with KAFKA_ and means something else: what Kubernetes says of a service
-named kafka, what an application's clients read, what is for a Java process. It harms nobody, and what might be a typing
-mistake is named in a warning. What runs a command or fits only one image is left to the scripts in docker/.
+The variables of Apache Kafka's images work here too, so that a Compose file needs no change: `KAFKA_LOG_DIRS`
+(apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`, and the host names and
+ports of older images become listeners. Many other variables start with KAFKA_: Kubernetes service links for a service
+named kafka, an application's client settings, JVM options. They are ignored, and likely typos get a warning. The
+scripts in docker/ handle variables that run a command or are specific to one image.
 """
 
 from __future__ import annotations
@@ -23,17 +23,18 @@ BITNAMI_PREFIX = "KAFKA_CFG_"
 SOURCE = "environment variable"
 CLUSTER_ID = "CLUSTER_ID"
 
-# ZooKeeper was started beside this node, by the image's own script: the node is alone, whatever zookeeper.connect says.
+# Set if the image's own script started ZooKeeper beside this node: the node runs alone, regardless of
+# zookeeper.connect.
 LONE_NODE = "BARNABAS_LONE_NODE"
 
-# Names of variables that do not follow from the name of their key.
+# Variables whose names do not follow from their key.
 _SYNONYMS = {
     "KAFKA_LOGS_DIRS": "log.dirs",
     "KAFKA_MAX_MESSAGE_BYTES": "message.max.bytes",
     "KAFKA_SEGMENT_BYTES": "log.segment.bytes",
 }
 
-# Read where they matter: by the scripts of the image, when a directory is formatted, once the node is up.
+# Variables that are read elsewhere: by the image's scripts, during formatting, or after startup.
 _READ_ELSEWHERE = frozenset(
     {
         "KAFKA_ADVERTISED_HOST_NAME",
@@ -57,7 +58,7 @@ _READ_ELSEWHERE = frozenset(
     }
 )
 
-# About a Java process, about ZooKeeper, about keys of one vendor, or switches that only say what is so here anyway.
+# Variables for the JVM, ZooKeeper or one vendor's keys, and switches for behaviour that is the default here anyway.
 _IGNORED_VARIABLE = re.compile(
     r"KAFKA_(CFG_)?("
     r"(CONFLUENT|GC|HEAP|JMX|JVM|LOG4J|REST|TLS|TOOLS_LOG4J|ZOOKEEPER)_.*"
@@ -69,19 +70,19 @@ _IGNORED_VARIABLE = re.compile(
 
 _WITH_ZOOKEEPER = re.compile(r"KAFKA_(CFG_)?(ZOOKEEPER_.*|PORT|RESERVED_BROKER_MAX_ID)")
 
-# About the Java process of a registry or a REST proxy, or for its clients.
+# Variables for the JVM of a registry or a REST proxy, or for its clients.
 _JVM_VARIABLE = re.compile(r"(CUB|HEAP|JMX|JVM|LOG4J|TOOLS_LOG4J)_.*|OPTS|URL")
 
-# A service `kafka` or `kafka-metrics` of a namespace, as Kubernetes and old Docker's links tell it to every container.
+# Variables that Kubernetes and legacy Docker links inject for a service such as `kafka` or `kafka-metrics`.
 _SERVICE_LINK_VARIABLE = re.compile(
     r"KAFKA_.*(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
 )
 _ADDRESS_OF_A_SERVICE = re.compile(r"(tcp|udp|sctp)://[^,/]*", re.IGNORECASE)
 
-# Compose files write `KAFKA_LISTENERS: ${LISTENERS}`, and leave LISTENERS out.
+# Compose files write `KAFKA_LISTENERS: ${LISTENERS}`, and leave LISTENERS unset.
 _MAY_BE_BLANK = frozenset({"advertised.listeners", "controller.quorum.voters", "listeners", "process.roles"})
 
-# bitnami/kafka begins with Apache Kafka's example of a server.properties, and puts the variables above it.
+# bitnami/kafka starts from Apache Kafka's example server.properties, and applies the variables on top.
 _BITNAMI_DEFAULTS = {
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.replication.factor": "1",
@@ -101,7 +102,7 @@ class Setting(NamedTuple):
 
 class EnvironmentSettings(NamedTuple):
     settings: dict[str, Setting]  # by key
-    defaults: dict[str, str]  # below everything else, where there is no file
+    defaults: dict[str, str]  # lowest precedence; only without a file
     warnings: list[str]
 
 
@@ -142,10 +143,11 @@ def cluster_id(environ: Mapping[str, str]) -> str | None:
 
 
 def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
-    """Returns the id of the cluster that new directories are to belong to, where CLUSTER_ID says nothing.
+    """Returns the cluster id for new directories if CLUSTER_ID is not set.
 
-    CLUSTER_ID is also compared with what is there; these variables are not. Applications may have a KAFKA_CLUSTER_ID of
-    another kind."""
+    Unlike CLUSTER_ID, these variables are not compared with existing directories: applications may use KAFKA_CLUSTER_ID
+    for something else.
+    """
     written, doubtful = (environ.get(name, "").strip() for name in ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"))
     return written or (doubtful if _CLUSTER_ID.fullmatch(doubtful) else None)
 
@@ -161,15 +163,16 @@ def taken_from_environment(config: NodeConfig) -> str:
 
 
 def listeners_for(advertised: Setting) -> Setting:
-    """Returns the listeners for what is advertised.
+    """Returns the listeners that correspond to the advertised ones.
 
-    As in the apache/kafka image, who only says what to advertise listens there on every interface."""
+    As in the apache/kafka image, a node with only advertised listeners binds their ports on all interfaces.
+    """
     entries = [_with_any_host(entry.strip()) for entry in advertised.value.split(",")]
     return Setting(",".join(entries), f"from {advertised.source.removeprefix(SOURCE).strip()}")
 
 
 def key_of_variable(variable: str) -> str:
-    """Returns the key that a variable names: log.dirs for KAFKA_LOG_DIRS. Two underscores stand for one, three for a
+    """Returns the key that a variable names: log.dirs for KAFKA_LOG_DIRS. Two underscores mean one, and three a
     dash."""
     return _key_of(variable.removeprefix(BITNAMI_PREFIX).removeprefix(ENVIRONMENT_PREFIX))
 
@@ -204,19 +207,20 @@ def _is_service_link(name: str, value: str) -> bool:
 
 
 def _is_unset(key: str, value: str) -> bool:
-    # -1 is the broker.id of who wants one from ZooKeeper.
+    # A broker.id of -1 asks ZooKeeper for an id.
     return (key in _MAY_BE_BLANK and not value.strip(" ,")) or (key == "broker.id" and value.strip() in ("", "-1"))
 
 
 def _without_gaps(value: str) -> str:
-    """Returns the text without the commas that scripts leave where they have no further listener to add."""
+    """Removes the stray commas that scripts leave when they have no further listener to add."""
     return ",".join(entry.strip() for entry in value.split(",") if entry.strip())
 
 
 def _old_addresses(environ: Mapping[str, str], settings: Mapping[str, Setting]) -> dict[str, Setting]:
-    """Returns listeners made from the host names and ports that were keys until Apache Kafka 3.0.
+    """Returns listeners built from the host name and port keys that Apache Kafka had until 3.0.
 
-    A port alone says nothing, for clients have a KAFKA_PORT, too."""
+    A port alone is ignored, because clients also use KAFKA_PORT.
+    """
 
     def written(name: str) -> str:
         for prefix in (ENVIRONMENT_PREFIX, BITNAMI_PREFIX):

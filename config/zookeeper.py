@@ -1,7 +1,4 @@
-"""Settings of the time when Apache Kafka kept its metadata in ZooKeeper: to be told from mistakes, and answered.
-
-Apache Kafka 3.9 is the last release that knows ZooKeeper.
-"""
+"""Recognizes the settings of ZooKeeper-based Apache Kafka (3.9 and earlier), and explains what to do about them."""
 
 from __future__ import annotations
 
@@ -10,7 +7,7 @@ from collections.abc import Iterable
 MIGRATED_CLUSTER = "barnabas.migrated.cluster"
 MIGRATED_METADATA = "barnabas.migrated.metadata"
 COMPATIBLE_RELEASE = "barnabas.compatible.release"
-"""Keys of nodes that `barnabas migrate zookeeper` has made, and of their cluster as long as it can be given back."""
+"""Keys of nodes created by `barnabas migrate zookeeper`, and of their cluster while it can still be rolled back."""
 
 MIGRATION = "`barnabas migrate zookeeper` takes over a cluster of Apache Kafka 2.1 to 3.9 (see its --help)"
 
@@ -32,7 +29,7 @@ def zookeeper_keys(names: Iterable[str]) -> list[str]:
 
 
 def why_no_zookeeper(names: Iterable[str]) -> str:
-    """Returns the answer to settings with such keys, `names`, and with neither process.roles nor zookeeper.connect."""
+    """Returns the error for ZooKeeper keys, `names`, in settings with neither process.roles nor zookeeper.connect."""
     return (
         f"{', '.join(names)}: only a broker with ZooKeeper has such keys, and {CONNECT} is not set. Set it, or set in "
         "place of these keys and of broker.id: process.roles=broker,controller, node.id=1, "

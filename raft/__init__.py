@@ -1,15 +1,15 @@
-"""KRaft: Raft as Apache Kafka speaks it, as a pure state machine.
+"""KRaft, Apache Kafka's Raft protocol, as a pure state machine.
 
-`quorum.py` is the entrance: `step(event, now) -> effects`. The order of the effects is the durability contract: the
-quorum-state file is on disk before anybody hears of a vote or an epoch, and the log is synced before its end counts.
-`driver.py` performs the effects. Only `driver.py`, `syncing.py` and `listeners.py` know asyncio.
+Start at `quorum.py`: `step(event, now) -> effects`. The order of the effects is the durability contract: the
+quorum-state file is on disk before a vote or an epoch is sent, and the log is synced before its end offset counts.
+`driver.py` performs the effects. Only `driver.py`, `syncing.py` and `listeners.py` use asyncio.
 
-Syncs group by themselves: one runs at a time, and the next one covers all appends since. Where the quorum is one node,
-the NoOpRecord of an idle controller waits up to five seconds for another sync.
+Syncs are batched (group commit): one runs at a time, and the next covers all appends since. In a quorum of one, the
+NoOpRecord of an idle controller waits up to five seconds to share another sync.
 
-A removed voter still stands for election until it knows that its removal is committed. If it alone has that record, its
-log is the longest, and nobody else can win. A quorum of Apache Kafka stops in that case.
+A removed voter can still start an election until it knows that its removal is committed. If it alone has that record,
+its log is the longest, and no other node can win. An Apache Kafka quorum is stuck in that case.
 
-`tests/unit/raft` runs quorums of one to five members under drawn faults and checks Raft's promises. Planted bugs show
-that these checks would notice.
+`tests/unit/raft` runs quorums of one to five members under random faults and checks Raft's guarantees. Planted bugs
+show that these checks can fail.
 """

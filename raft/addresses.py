@@ -1,7 +1,7 @@
-"""Addresses of members that come from outside the log, and are tried before those of the voter set.
+"""Member addresses that come from outside the log, and are tried before the ones in the voter set.
 
-A voter announces a new address with UpdateRaftVoter, which needs an elected leader. If all voters come back with new
-addresses at once, they can only elect one by addresses from elsewhere. Apache Kafka has no counterpart.
+A voter announces a new address with UpdateRaftVoter, which needs an elected leader. If all voters restart with new
+addresses at once, they need addresses from elsewhere to elect one. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class AddressBook:
         self._addresses = dict(addresses)
 
     def resolve(self, node: Node) -> Node:
-        """Return the node with the address to try now."""
+        """Returns the node with the address to try now."""
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)
 

@@ -1,8 +1,8 @@
-"""Standing for election: the count of votes, and the two states that gather them.
+"""The two states of a node that runs for election, and their vote count.
 
-Prospective asks, without raising the epoch, whether it would win (pre-vote, KIP-996), so that a member which was cut
-off does not disturb a healthy quorum when it returns. Candidate has raised the epoch and voted for itself, durably.
-Counterparts in Kafka: EpochElection, ProspectiveState, CandidateState.
+Prospective asks whether it would win without raising the epoch (pre-vote, KIP-996), so that a partitioned member does
+not disrupt a healthy quorum when it returns. Candidate has raised the epoch and durably voted for itself. Counterparts
+in Kafka: EpochElection, ProspectiveState, CandidateState.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterSet
 
 
 class EpochElection:
-    """The votes by voter id: granted, rejected or not in yet. A later answer replaces an earlier one. The node that
-    stands votes for itself, but that counts only if it is a voter (see `Quorum.may_start_election`)."""
+    """The votes by voter id: granted, rejected or pending. A later response replaces an earlier one. The node's vote
+    for itself counts only if it is a voter (see `Quorum.may_start_election`)."""
 
     __slots__ = ("_votes", "voters")
 
@@ -49,7 +49,7 @@ class EpochElection:
 
 @dataclass(slots=True)
 class Prospective:
-    """Asks whether it would win. It keeps what it knew of the epoch: the leader, and its own vote."""
+    """Collects pre-votes. It keeps the current epoch's leader and its own vote."""
 
     epoch: int
     election: EpochElection
@@ -62,7 +62,7 @@ class Prospective:
 
 @dataclass(slots=True)
 class Candidate:
-    """Gathers votes in an epoch of its own. `voted_key` is this node."""
+    """Collects votes in a new epoch. `voted_key` is this node."""
 
     epoch: int
     election: EpochElection

@@ -1,4 +1,4 @@
-"""The checks of requests and responses that the APIs of Raft share."""
+"""Request and response validation shared by the Raft APIs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from raft.quorum import Quorum
 
 EPOCH_MAX: Final = 2**31 - 2**20
-"""No quorum gets there by elections, and a member that claims a higher epoch would leave none to be held after it."""
+"""No quorum reaches this epoch through elections. Higher ones are rejected, since they would leave no room for more."""
 
 
 def is_wrong_cluster(quorum: Quorum, cluster_id: str | None) -> bool:
@@ -21,14 +21,14 @@ def is_wrong_cluster(quorum: Quorum, cluster_id: str | None) -> bool:
 
 
 def check_voter_request(quorum: Quorum, sender_id: int, epoch: int) -> ErrorCode:
-    """Check a request that establishes leadership: Vote, BeginQuorumEpoch or EndQuorumEpoch."""
+    """Checks a request that establishes leadership: Vote, BeginQuorumEpoch or EndQuorumEpoch."""
     if epoch < quorum.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
     return ErrorCode.INVALID_REQUEST if sender_id < 0 or epoch > EPOCH_MAX else ErrorCode.NONE
 
 
 def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
-    """Check a request that only the leader can serve."""
+    """Checks a request that only the leader can serve."""
     if epoch < quorum.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
     if epoch > quorum.epoch:
@@ -39,15 +39,15 @@ def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
 
 
 def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
-    """Whether a request that names its receiver (or none, by a negative id) means this node on this disk."""
+    """Whether a request is addressed to this node and directory. A negative id matches any receiver."""
     return key.id < 0 or (key.id == quorum.config.node_id and key.matches(quorum.config.replica_key))
 
 
 def handle_common(
     quorum: Quorum, error: ErrorCode, leader_id: int | None, epoch: int, endpoints: Endpoints, source: Node
 ) -> bool | None:
-    """Handle what any response may tell: a newer epoch, a leader, or an error of no API in particular. Returns whether
-    the sender may be asked again at once, or None to leave the rest to the API's own handler."""
+    """Handles the parts common to all responses: a newer epoch, a leader, or a generic error. Returns whether the next
+    request may be sent immediately, or None to leave the rest to the API's own handler."""
     if leader_id is not None and not endpoints:
         endpoints = quorum.membership.voters.listeners(leader_id)  # from a version that does not name them
     if epoch < quorum.epoch or error == ErrorCode.UNKNOWN_LEADER_EPOCH:
@@ -55,7 +55,7 @@ def handle_common(
     stale = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     if epoch > quorum.epoch or error in stale:
         before = quorum.state
-        # A member that teaches us nothing has to wait, or we would ask it in a circle until there is a leader.
+        # Back off if the response has no new information, or we would poll in a tight loop until there is a leader.
         return quorum.maybe_transition(leader_id, epoch, endpoints) and quorum.state is not before
     if leader_id is not None and (quorum.leader_id is None or isinstance(quorum.state, Unattached)):
         if not quorum.maybe_transition(leader_id, epoch, endpoints):

@@ -1,7 +1,7 @@
-"""Which peers may be sent a request now: at most one in flight to each, a back-off after a failure, bootstrap servers
-in turn.
+"""Tracks which peers can be sent a request: at most one is in flight to each, failures cause a backoff, and bootstrap
+servers are tried round-robin.
 
-Counterpart in Kafka: RequestManager. A connection that is not listed is ready.
+Counterpart in Kafka: RequestManager. A connection without an entry is ready.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from raft.voters import Node
 
 INFINITY = float("inf")
 REFUSALS_MIN = 5
-"""So many refusals in a row may end by themselves. A node that goes on to refuse is asked more and more rarely."""
+"""This many consecutive rejections may be transient. After that, the backoff grows."""
 BACKOFF_MAX_MS = 1000
 
 
@@ -30,7 +30,7 @@ class _State(Enum):
 
 @dataclass(slots=True)
 class _Connection:
-    """The state of a connection. The request may still be answered, or the back-off lasts, until `until_ms`."""
+    """The state of a connection. The request times out, or the backoff ends, at `until_ms`."""
 
     state: _State
     until_ms: float
@@ -41,7 +41,7 @@ class _Connection:
 
 
 class RequestManager:
-    """The peers that have a request in flight or have to be left alone; see the module."""
+    """The peers that have a request in flight or are backing off."""
 
     def __init__(
         self, bootstrap_servers: Sequence[Node], retry_backoff_ms: int, request_timeout_ms: int, random: Random
@@ -52,14 +52,14 @@ class RequestManager:
         self._random = random
         self._connections: dict[int, _Connection] = {}
         self._refusals: dict[int, int] = {}
-        """How often each node has refused in a row. This outlasts a change of state."""
+        """Consecutive rejections by node. The count survives state transitions."""
         self._last_correlation_id = 0
 
     def set_bootstrap_servers(self, servers: Sequence[Node]) -> None:
         self._bootstrap_servers = list(servers)
 
     def on_sent(self, node: Node, now_ms: float) -> int:
-        """Take note of a request, and return the correlation id that it is to carry."""
+        """Registers a request, and returns its correlation id."""
         self._last_correlation_id += 1
         self._connections[node.id] = _Connection(
             _State.AWAITING_RESPONSE, now_ms + self._request_timeout_ms, self._last_correlation_id
@@ -79,7 +79,7 @@ class RequestManager:
             self._connections[node.id] = _Connection(_State.BACKING_OFF, now_ms + self._backoff_ms(node), None)
 
     def refused(self, node: Node) -> None:
-        """Take note that the node has answered, but refuses this node."""
+        """Records that the node responded with a rejection."""
         self._refusals[node.id] = self._refusals.get(node.id, 0) + 1
 
     def forget_refusals(self, node: Node) -> None:
@@ -102,7 +102,7 @@ class RequestManager:
         return connection is not None and connection.state is _State.AWAITING_RESPONSE and connection.is_over(now_ms)
 
     def ready_at(self, node: Node, now_ms: float) -> float:
-        """Return when the next request may go to the node, if nothing happens before."""
+        """Returns when the next request may go to the node, if nothing happens before."""
         connection = self._connections.get(node.id)
         return now_ms if connection is None else max(now_ms, connection.until_ms)
 
@@ -113,8 +113,8 @@ class RequestManager:
         )
 
     def ready_bootstrap_server(self, now_ms: float) -> Node | None:
-        """Return a bootstrap server that can be asked now, from a random start; None while any request is in flight or
-        all have to be left alone."""
+        """Returns a ready bootstrap server, searching from a random position; None while any request is in flight or
+        all are backing off."""
         if not self._bootstrap_servers or self.has_request_in_flight(now_ms):
             return None
         start = self._random.randrange(0, len(self._bootstrap_servers))
@@ -122,7 +122,7 @@ class RequestManager:
         return next((node for node in servers if self.is_ready(node, now_ms)), None)
 
     def bootstrap_server_at(self, now_ms: float) -> float:
-        """Return when a bootstrap server can be asked, if nothing happens before."""
+        """Returns when a bootstrap server can be asked, if nothing happens before."""
         if not self._bootstrap_servers:
             return INFINITY
         in_flight = [

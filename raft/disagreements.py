@@ -1,7 +1,7 @@
-"""What members of a quorum do not agree on, in words for whoever has to put it right.
+"""Detects misconfigurations between quorum members, and logs them with a remedy for the operator.
 
-Every node asks on, for one of them may be mended, but ever more slowly those that refuse: a quorum that cannot agree
-costs next to nothing, and says once a minute why it does not.
+A node keeps retrying, because the other node may get fixed, but backs off more and more from nodes that reject it. So a
+misconfigured quorum uses almost no CPU, and logs the reason once a minute.
 """
 
 from __future__ import annotations
@@ -32,14 +32,13 @@ _SAME_VOTERS = (
 
 
 def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
-    """Report an answer that nothing can be done about here. Returns False: the node should be left alone for a
-    while."""
+    """Reports an error response that this node cannot resolve. Returns False, so that the caller backs off."""
     error = error_code(code)
     config = quorum.config
     if error == ErrorCode.NONE:
         return False
     if error == ErrorCode.INCONSISTENT_CLUSTER_ID:
-        # Kafka stops here. This node goes on, because only one controller may be of the wrong cluster.
+        # Kafka stops here. This node keeps running, because only that one controller may be in the wrong cluster.
         cause = (
             f"is of another cluster than this node, which is of {config.cluster_id} by "
             f"{config.directory}/meta.properties"
@@ -63,8 +62,8 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
 
 
 def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
-    """Report a node that is in an older epoch. If it belongs to this quorum at all, it learns of the newer epoch by an
-    election. Returns False, as `on_refusal` does."""
+    """Reports a node that is in an older epoch. If it belongs to this quorum at all, it learns of the newer epoch
+    through an election. Returns False, like `on_refusal`."""
     _refused(
         quorum,
         node,
@@ -75,13 +74,13 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
 
 
 def on_accepted(quorum: Quorum, node: Node) -> None:
-    """Take note of an answer that is no refusal."""
+    """Records a response that is not a rejection."""
     quorum.connections.forget_refusals(node)
     quorum.peer_errors.resolve(_refusal_of(node), "refuses nothing any more")
 
 
 def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
-    """Report a controller that asks for another replica than this one."""
+    """Reports a controller whose request is addressed to a different replica."""
     config = quorum.config
     if meant.id != config.node_id:
         cause = f"takes this node for controller {meant.id}, but it is node {config.node_id}"
@@ -96,7 +95,7 @@ def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
 
 
 def on_candidate(quorum: Quorum, candidate: ReplicaKey) -> None:
-    """Report a node that asks for votes, and so believes that it is a voter, but is none here."""
+    """Reports a node that requests votes although it is not in this node's voter set."""
     voters = quorum.membership.voters
     if len(voters) == 0 or voters.is_voter(candidate):
         return
@@ -115,7 +114,7 @@ def on_candidate(quorum: Quorum, candidate: ReplicaKey) -> None:
 
 
 def on_missing_address(quorum: Quorum, voter_id: int, endpoints: Endpoints) -> None:
-    """Report a voter that has no address on the listener by which controllers reach each other, but only on others."""
+    """Reports a voter that has no address on the controller listener."""
     names = ", ".join(name for name, _ in endpoints.items())
     cause = f"has no address for listener {quorum.config.listener_name}, but for {names or 'none'}"
     remedy = ": the first name in controller.listener.names has to be the same on all nodes"
@@ -123,8 +122,8 @@ def on_missing_address(quorum: Quorum, voter_id: int, endpoints: Endpoints) -> N
 
 
 def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None:
-    """Compare the voters in the first record of the present leader's epoch with ours. If the voters come from the
-    configuration, that of this node may differ."""
+    """Compares the voters in the first record of the current epoch with ours. Static voters come from each node's
+    configuration, so they can differ."""
     if quorum.membership.kraft_version > 0 or len(quorum.membership.voters) == 0:
         return
     own = quorum.membership.voters.ids
@@ -142,7 +141,7 @@ def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None
 
 
 def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
-    """Compare this node's clock with the leader's, which has just written the record."""
+    """Compares this node's clock with the leader's, which has just written the record."""
     ahead_s = (written_ms - quorum.now.wall_ms) / 1000
     if abs(ahead_s) <= CLOCK_TOLERANCE_S:
         quorum.peer_errors.resolve("clock", "agrees with it again")
@@ -181,10 +180,6 @@ def _refused(quorum: Quorum, node: Node, cause: str, remedy: str = "", *, log_af
 
 def _refusal_of(node: Node) -> tuple[object, ...]:
     return "refusal", node.host, node.port
-
-
-def _ids(quorum: Quorum) -> str:
-    return ", ".join(map(str, quorum.membership.voters.ids))
 
 
 def _text(directory_id: Uuid | None) -> str:

@@ -1,7 +1,4 @@
-"""The way of each request and response of Raft's own APIs to the function that handles it.
-
-`elections.py`, `replication.py` and `membership.py` have these functions.
-"""
+"""Routes Raft requests and responses to their handlers in `elections.py`, `replication.py` and `membership.py`."""
 
 from __future__ import annotations
 
@@ -51,7 +48,7 @@ def on_request(quorum: Quorum, event: RequestArrived) -> None:
 
 def on_response(quorum: Quorum, event: ResponseArrived) -> None:
     if not quorum.connections.is_expected(event.node, event.correlation_id):
-        return  # this node gave up on it, or sent the request in another state
+        return  # the request timed out, or was sent in another state
     succeeded = event.message is not None and _handle_response(quorum, event, event.message)
     if succeeded:
         disagreements.on_accepted(quorum, event.node)
@@ -61,7 +58,7 @@ def on_response(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _handle_response(quorum: Quorum, event: ResponseArrived, message: Message) -> bool:
-    """Returns False if the sender should be left alone for a while."""
+    """Returns False to back off from the sender."""
     match message:
         case VoteResponse():
             return elections.on_vote_response(quorum, event, message)

@@ -1,14 +1,15 @@
-"""The member of the metadata quorum as the rest of the node sees it: Raft's asyncio shell.
+"""The asyncio shell around the Raft state machine, and its interface to the rest of the node.
 
-The driver owns the log. It turns calls, requests, answers and time into events, gives them to the pure machine
-(`quorum.py`) and performs the effects strictly in order. An effect that has to wait for the disk (quorum-state, a
-fetched snapshot) holds up all later ones, while the machine may already take the next event: nothing is said or written
-before what it rests on is durable. Syncing the log holds up nothing: appends go to the page cache at once, and
-`syncing.py` makes them durable.
+The driver owns the log. It turns calls, requests, responses and timers into events, passes them to the pure state
+machine (`quorum.py`) and performs the effects strictly in order. An effect that waits for the disk (quorum-state, a
+fetched snapshot) blocks all later effects, although the state machine may already take the next event: nothing is sent
+or written before the state that it depends on is durable. Log syncs block nothing: appends go to the page cache
+immediately, and `syncing.py` makes them durable.
 
-An exception in a step or an effect is fatal: state and log may differ, a failed sync must not be tried again. The
-driver stops then, and `on_fault` is to stop the process. Counterparts in Kafka: KafkaRaftClientDriver, the outer parts
-of KafkaRaftClient."""
+An exception in a step or an effect is fatal, because state and log may differ, and a failed fsync must not be retried.
+The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka: KafkaRaftClientDriver, the outer
+parts of KafkaRaftClient.
+"""
 
 from __future__ import annotations
 
@@ -100,14 +101,14 @@ class Clock(Protocol):
 
 
 class Transport(Protocol):
-    """Requests to the other members. The transport picks the version; UnsupportedVersionError if the peer's versions
-    cannot carry the request. Any other failure to get an answer is an OSError, a TimeoutError or an ApiError."""
+    """Sends requests to the other members. The transport picks the version, and raises UnsupportedVersionError if no
+    version of the peer can carry the request. Any other failure is an OSError, a TimeoutError or an ApiError."""
 
     def send(self, node: Node, request: Message) -> Awaitable[Message]: ...
 
 
 class NoTransport:
-    """The transport of a quorum of one, which has nobody to talk to."""
+    """The transport of a quorum of one, which has no peers."""
 
     async def send(self, node: Node, request: Message) -> Message:
         raise ConnectionError(f"no transport to reach {node}")
@@ -123,7 +124,7 @@ class LeaderAndEpoch(NamedTuple):
 
 
 class RaftDriver:
-    """The member of the quorum; see the module."""
+    """One member of the metadata quorum."""
 
     def __init__(
         self,
@@ -171,32 +172,32 @@ class RaftDriver:
         self._timer_at_ms = INFINITY
         self._cleaner: asyncio.TimerHandle | None = None
         self._unawaited: set[int] = set()
-        """Base offsets of batches about to be appended that nobody waits for. An idle controller writes such records
+        """Base offsets of pending batches that no request waits for. An idle controller writes such records
         (NoOpRecord), and in a quorum of one no other member needs them."""
-        # For the metrics page: entries appended as leader, and how long it took until they were committed.
+        # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
         self.appended_records = 0
         self.fetched_records = 0
         self.commits = 0
         self.commit_latency_s = 0.0
         self.commit_latency_max_s = 0.0
-        """The longest since the metrics page last read it."""
+        """The maximum since the last scrape."""
         self._fetched_snapshot: RawSnapshotWriter | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._shutdown: asyncio.Future[bool] | None = None
         self._is_closed = False
 
-    # ---- life
+    # ---- lifecycle
 
     async def start(self) -> None:
-        """Read what the disk holds, and take part from now on. A quorum of one leads by the time this returns, or as
-        soon as its first records are synced."""
+        """Loads the state from disk and joins the quorum. A quorum of one is leader when this returns, or as soon as
+        its first records are synced."""
         assert self._quorum is None
         outline = self._log.outline()
         election = await self._disk.run(self._quorum_state.read)
         membership = await self._disk.run(load_membership, self._log, outline, self.config.static_voters)
-        # Everything before the log's start was committed, and only the quorum can tell how far the rest is. So this is
-        # not the high watermark yet: listeners would take the state as of the log's start for the present one.
+        # Everything before the log start offset is committed, but only the quorum knows how much more is. So this is
+        # not the high watermark yet: listeners would mistake the state at the log start for the current one.
         self._committed_offset = outline.start_offset
         self._syncer.awaited_offset = outline.end_offset
         self._quorum = Quorum(self.config, membership, outline, election, self._random, self._peer_errors)
@@ -206,8 +207,8 @@ class RaftDriver:
             context.wake()
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Hand over leadership if there is anyone to take it, sync, and stop. After a fault this only stops.
-        `nobody_left` is done once there is nobody to hand over to."""
+        """Hands over leadership if possible, syncs, and stops. After a fault it only stops. `nobody_left` completes
+        when no other voter is left to take over."""
         if self._is_closed:
             return
         if timeout_ms is None:
@@ -235,13 +236,13 @@ class RaftDriver:
             self._log.abandon()
 
     def _fail(self, fault: BaseException) -> None:
-        """Stop doing anything at all, and have the process stopped."""
+        """Stops all activity, and asks the process to stop."""
         if self._fault is None:
             self._fault = fault
             self._effects.clear()
             self._syncer.stop()
-            if not isinstance(fault, DuplicateNodeIdError):  # its text, for the operator, says everything
-                # An error of the host or of the quorum is no fault of the program, and needs no traceback.
+            if not isinstance(fault, DuplicateNodeIdError):  # its message already tells the operator everything
+                # An error of the host or of the quorum is not a bug, and needs no traceback.
                 if isinstance(fault, OSError | QuorumInvariantError):
                     logger.critical("the metadata quorum's member fails: %s", fault)
                 else:
@@ -257,7 +258,7 @@ class RaftDriver:
                 response.set_exception(ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node is stopping"))
         self._responses.clear()
 
-    # ---- what is known
+    # ---- current state
 
     @property
     def is_started(self) -> bool:
@@ -274,9 +275,8 @@ class RaftDriver:
 
     @property
     def leader_silence_s(self) -> float:
-        """For how long no leader has answered this node, whichever led: 0 while it leads itself, infinity if none ever
-        did. An election does not start this time anew, nor does what the election makes this node believe of a
-        leader."""
+        """The time since any leader last responded to this node: 0 while it is the leader, infinity if none ever did.
+        Neither an election nor hearing of a leader through one resets it."""
         quorum = self._quorum
         if quorum is None:
             return INFINITY
@@ -284,16 +284,15 @@ class RaftDriver:
 
     @property
     def answering_leader_id(self) -> int | None:
-        """The leader, unless it has been silent for so long that a voter would stand for election. A voter that finds
-        nobody to elect it goes back to the leader that it knew, so `leader_and_epoch` may name a dead one."""
+        """The leader, unless it has been silent for longer than the fetch timeout. A voter that cannot win an election
+        goes back to its last known leader, so `leader_and_epoch` may name a dead one."""
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms
         resigned = leader_id == self.node_id and not self.is_leader
         return None if is_silent or resigned else leader_id
 
     def leader_node(self, listener_name: str) -> Node | None:
-        """Return where the leader is reached on a listener; None while the leader, or its address there, is not
-        known."""
+        """Returns the leader's address on a listener, or None if the leader or that address is unknown."""
         if self._quorum is None:
             return None
         leadership = self._quorum.leadership(listener_name)
@@ -308,7 +307,7 @@ class RaftDriver:
 
     @property
     def state_name(self) -> str:
-        """What this node is in the quorum, as Kafka's metric calls it."""
+        """The name of this node's state, as in Kafka's metric."""
         state = self._started.state
         match state:
             case Leader():
@@ -324,7 +323,7 @@ class RaftDriver:
 
     @property
     def voted_id(self) -> int:
-        """Whom this node voted for in this epoch; -1 for nobody."""
+        """The id that this node voted for in this epoch, or -1."""
         state = self._started.state
         if isinstance(state, Leader):
             return self.node_id
@@ -332,8 +331,8 @@ class RaftDriver:
 
     @property
     def high_watermark(self) -> int | None:
-        """Everything below is committed. This is None until the quorum has told it since the start, and never goes
-        back."""
+        """All records below this offset are committed. It is None until learned from the quorum, and never
+        decreases."""
         return self._high_watermark
 
     @property
@@ -357,10 +356,10 @@ class RaftDriver:
         assert self._quorum is not None, "not started"
         return self._quorum
 
-    # ---- what the state machines ask for
+    # ---- API for the state machines
 
     def register(self, listener: Listener) -> None:
-        """Feed the listener from the start of the log on."""
+        """Registers a listener, which receives the log from its start."""
         context = ListenerContext(listener, self, self._leader if self._leader.epoch > 0 else None, self._fail)
         self._listener_contexts[id(listener)] = context
         context.start()
@@ -369,8 +368,8 @@ class RaftDriver:
         await self._listener_contexts.pop(id(listener)).close()
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
-        """Append the records of the batch, all or none, and return the offset of the last. They are committed when the
-        high watermark passes it, or never, if leadership is lost before. Raises NotLeader."""
+        """Appends the batch atomically, and returns its last offset. It is committed when the high watermark passes
+        that offset; if leadership is lost first, it may never be. Raises NotLeaderError."""
         quorum = self._quorum
         if quorum is None or self._fault is not None or not quorum.is_leader or epoch < quorum.epoch:
             raise NotLeaderError(f"epoch {epoch} is not, or no longer, led by node {self.node_id}")
@@ -390,28 +389,29 @@ class RaftDriver:
         return last_offset
 
     def resign(self, epoch: int) -> None:
-        """Give up leadership of the epoch, if it is still ours."""
+        """Resigns as leader of the epoch, if this node still is."""
         self._step(ResignRequested(epoch))
 
     def use_addresses(self, addresses: Mapping[int, Address]) -> None:
-        """Try these addresses of other members before the voter set's, and look for the leader there."""
+        """Sets addresses to try before the voter set's, and to look for the leader at."""
         self._addresses.replace(addresses)
         if addresses:
             self._step(BootstrapServersChanged(tuple(addresses.values())))
 
     def force_sole_voter(self, lost: Iterable[ReplicaKey]) -> None:
-        """Become the only voter, if `lost` are all the others. The caller must know that their disks are gone."""
+        """Makes this node the only voter, if `lost` are all the others. The caller must know that their disks are
+        gone."""
         self._step(VotersLost(frozenset(lost)))
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
-        """Finalise the level of kraft.version; from 1 on voters can change. Raises ApiError."""
+        """Finalizes the level of kraft.version; from level 1, voters can change. Raises ApiError."""
         self._step(KRaftVersionRequested(epoch, kraft_version, validate_only))
         error = self._started.upgrade_error
         if error is not None:
             raise ApiError(error)
 
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> MetadataSnapshotWriter | None:
-        """Return a writer for the state as of all records below the snapshot's offset. `timestamp` is that of the last
+        """Returns a writer for the state as of all records below the snapshot's offset. `timestamp` is that of the last
         of them. Returns None if that snapshot exists, or if the log has moved on past it. The offset must follow a
         whole committed batch."""
         quorum = self._started
@@ -433,22 +433,21 @@ class RaftDriver:
         return MetadataSnapshotWriter(raw, writer, self._freeze_snapshot)
 
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
-        """Make a snapshot durable, and before it the log that it stands for, because recovery begins at the
-        snapshot."""
+        """Makes a snapshot durable, after the log that it covers, because recovery starts at the snapshot."""
         if self._started.synced_offset < raw.snapshot_id.offset:
             await self._syncer.wait_for(raw.snapshot_id.offset)
         await self._disk.run(raw.freeze)
         self._log.add_snapshot(raw.snapshot_id)
         self._step(SnapshotCreated(raw.snapshot_id))
 
-    # ---- requests of Raft's own APIs
+    # ---- Raft requests
 
     def handle_request(
         self, api_key: int, version: int, request: Message, *, listener_name: str | None = None
     ) -> asyncio.Future[Message]:
-        """Answer a request of Raft's own APIs: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch on the metadata log,
-        FetchSnapshot, DescribeQuorum, AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter. The step is made at once, and
-        the future gets the answer. The request came in on `listener_name`. Raises ApiError if this node is stopping."""
+        """Handles a Raft request: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch on the metadata log, FetchSnapshot,
+        DescribeQuorum, AddRaftVoter, RemoveRaftVoter or UpdateRaftVoter. The step runs immediately, and the future gets
+        the response. The request arrived on `listener_name`. Raises ApiError if this node is stopping."""
         assert request.SPEC.key == api_key, (api_key, request)
         if self._fault is not None or self._is_closed or self._quorum is None or self._quorum.is_closed:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node is starting or stopping")
@@ -485,8 +484,8 @@ class RaftDriver:
         self._arm_timer()
 
     def _arm_timer(self) -> None:
-        """Have the machine look at the clock at its deadline. A timer that is armed too early only costs one more
-        look."""
+        """Schedules a TimePassed event for the state machine's deadline. A timer that fires early only costs one more
+        step."""
         deadline_ms = self._started.deadline_ms
         if self._is_closed or deadline_ms >= self._timer_at_ms:
             return
@@ -505,7 +504,7 @@ class RaftDriver:
         self._cleaner = asyncio.get_running_loop().call_later(CLEAN_INTERVAL_MS / 1000, self._clean)
 
     def _clean(self) -> None:
-        """Delete, by retention, the part of the log that snapshots replace."""
+        """Applies retention to the part of the log that snapshots cover."""
         self._schedule_clean()
         if self._fault is not None or self._blocked_on is not None:
             return
@@ -520,7 +519,7 @@ class RaftDriver:
     # ---- effects
 
     def _perform_all(self) -> None:
-        """Perform the effects in order. Effects that come of this join the end of the queue."""
+        """Performs the effects in order. Effects that result from them are queued at the end."""
         if self._is_performing:
             return
         self._is_performing = True
@@ -538,15 +537,15 @@ class RaftDriver:
             self._is_performing = False
 
     async def _wait_for_space(self, reason: NoSpaceError) -> None:
-        """Wait before the next try to append. Meanwhile nobody's records are acknowledged, and the rest of the process
-        can go on without new metadata."""
+        """Waits before the append is retried. Meanwhile no records are acknowledged, and the rest of the process keeps
+        running without new metadata."""
         if not self._is_out_of_space:
             self._is_out_of_space = True
             logger.error("nothing can be added to the metadata log until there is room: %s", reason)
         await asyncio.sleep(NO_SPACE_RETRY_S)
 
     def _block_on(self, work: Awaitable[None]) -> None:
-        """Perform no further effect before this work is done."""
+        """Blocks all further effects until this work is done."""
         self._blocked_on = asyncio.ensure_future(work)
         self._blocked_on.add_done_callback(self._on_unblocked)
 
@@ -643,7 +642,7 @@ class RaftDriver:
         self._step(synced)
         return self._started.synced_offset
 
-    # ---- talking to the others
+    # ---- network
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
@@ -667,7 +666,7 @@ class RaftDriver:
             error = ErrorCode.UNSUPPORTED_VERSION
         except ApiError as failure:
             error = failure.code
-        except OSError as failure:  # a TimeoutError is one
+        except OSError as failure:  # includes TimeoutError
             error = ErrorCode.NETWORK_EXCEPTION
             is_refused = isinstance(failure, ConnectionRefusedError)
             self._addresses.on_failure(target)
@@ -686,7 +685,7 @@ class RaftDriver:
         quorum = self._started
         if quorum.is_leader and quorum.epoch == effect.epoch:
             self._respond_records(effect, records)
-        else:  # the log may have been cut while it was read
+        else:  # the log may have been truncated during the read
             response = effect.message
             assert isinstance(response, FetchResponse)
             response.responses[0].partitions[0].error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -735,8 +734,8 @@ class RaftDriver:
             self._fetched_snapshot = None
 
     async def _install_snapshot(self, raw: RawSnapshotWriter) -> None:
-        """Put the fetched snapshot in the place of the log. The log is made durable first, because recovery trusts what
-        is before the newest snapshot."""
+        """Replaces the log with the fetched snapshot. The log is synced first, because recovery trusts everything
+        before the newest snapshot."""
         await self._disk.run(self._log.sync_files())
         await self._disk.run(raw.freeze)
         self._log.add_snapshot(raw.snapshot_id)
@@ -749,7 +748,7 @@ class RaftDriver:
         voters = [record.voters for record in records if record.voters is not None]
         self._step(SnapshotInstalled(raw.snapshot_id, versions[-1] if versions else 0, voters[-1] if voters else None))
 
-    # ---- what feeds read (listeners.Source)
+    # ---- the CommittedLog that listeners read
 
     @property
     def committed_offset(self) -> int:
@@ -766,7 +765,7 @@ class RaftDriver:
         return self._clock.monotonic()
 
     async def read_committed(self, offset: int, max_bytes: int) -> Buffer:
-        """Read committed records. Returns nothing if the offset is no longer in the log."""
+        """Reads committed records. Returns nothing if the offset is no longer in the log."""
         if offset < self._log.start_offset:
             return b""
         found = self._log.read(offset, max_bytes, self.committed_offset)
@@ -785,7 +784,7 @@ class RaftDriver:
 
 
 def _note_failure(done: asyncio.Future[None]) -> None:
-    """Log that files could not be removed. They cost space, and the next start tries again."""
+    """Logs that files could not be removed. They only waste space, and the next start tries again."""
     fault = None if done.cancelled() else done.exception()
     if fault is not None:
         logger.warning("could not remove old files of the metadata log: %s", fault)

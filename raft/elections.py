@@ -1,8 +1,8 @@
-"""Vote, BeginQuorumEpoch and EndQuorumEpoch: asked, answered, and what the answers do.
+"""Leader election: the requests and responses of Vote, BeginQuorumEpoch and EndQuorumEpoch.
 
-Each request is checked in Kafka's order, for clients tell the errors apart: cluster, partition, the numbers in it, the
-epoch, and last whether it was meant for this replica; by then a newer epoch has already been taken over.
-Counterparts in Kafka: the handlers of the three in KafkaRaftClient; `canGrantVote` of its states.
+Each request is validated in Kafka's order, because clients distinguish the errors: cluster id, partition, field values,
+epoch, and finally whether it is addressed to this replica; by then a newer epoch has already been adopted. Counterparts
+in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of its states.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 
 
 def request_votes(quorum: Quorum, nominee: Nominee) -> float:
-    """Ask the voters that have not answered, as long as the election can still be won. Returns when to ask again."""
+    """Sends Vote to the voters that have not responded, while the election can still be won. Returns when to retry."""
     if nominee.election.is_rejected:
         return INFINITY
     pre_vote = isinstance(nominee, Prospective)
@@ -82,8 +82,8 @@ def on_vote_request(quorum: Quorum, event: RequestArrived, request: VoteRequest)
 
 
 def _check_vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> ErrorCode:
-    """Check the numbers in a request. A candidate has raised its epoch above that of its log; one that only asks for
-    pre-votes may still be in its log's epoch."""
+    """Validates a request's epochs and offset. A candidate's epoch is above that of its log; for a pre-vote they may be
+    equal."""
     limit = partition.replica_epoch if partition.pre_vote else partition.replica_epoch - 1
     if partition.last_offset < 0 or not 0 <= partition.last_offset_epoch <= limit:
         return ErrorCode.INVALID_REQUEST
@@ -99,8 +99,8 @@ def _vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> bool:
     granted = can_grant_vote(quorum, candidate, is_up_to_date(theirs, quorum.outline.end), partition.pre_vote)
     if granted and not partition.pre_vote and quorum.state.voted_key is None:
         quorum.add_vote(candidate)
-    kind, answer = "pre-vote" if partition.pre_vote else "vote", "granted" if granted else "denied"
-    line = f"{kind} for {candidate} in epoch {quorum.epoch}: {answer}"
+    kind, outcome = "pre-vote" if partition.pre_vote else "vote", "granted" if granted else "denied"
+    line = f"{kind} for {candidate} in epoch {quorum.epoch}: {outcome}"
     if quorum.election_log_throttle.is_due(line, quorum.now.ms):
         logger.info("%s", line)
     return granted
@@ -116,7 +116,7 @@ def can_grant_vote(quorum: Quorum, candidate: ReplicaKey, up_to_date: bool, pre_
         case Leader():
             return False
         case Follower() as follower:
-            # We refuse an election while a leader serves us, but not for a leader that we have only heard of.
+            # Deny the pre-vote only if we have fetched from the leader, not if we have merely heard of one.
             return pre_vote and up_to_date and not follower.has_fetched
         case Candidate() | Resigned():
             return pre_vote and up_to_date
@@ -148,7 +148,7 @@ def on_vote_response(quorum: Quorum, event: ResponseArrived, response: VoteRespo
 
 
 def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
-    """Go back to the leader that we knew, if we know where it is, or else wait for one."""
+    """Follows the last known leader again if its address is known, or else waits for one."""
     leader_id = prospective.leader_id
     if leader_id is not None and leader_id != quorum.config.node_id and prospective.leader_endpoints:
         quorum.transition_to_follower(prospective.epoch, leader_id, prospective.leader_endpoints)
@@ -160,7 +160,7 @@ def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
 
 
 def send_begin_quorum_epochs(quorum: Quorum, leader: Leader) -> float:
-    """Tell the voters that do not fetch who leads. Returns when to look at them again."""
+    """Announces this leader to the voters that are not fetching. Returns when to check them again."""
     if quorum.membership.voters.ids == [leader.leader_id]:
         return INFINITY
     if quorum.now.ms >= leader.begin_quorum_at_ms:
@@ -197,7 +197,7 @@ def on_begin_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request
 
 
 def _follow(quorum: Quorum, leader_id: int, epoch: int, endpoints: Endpoints) -> ErrorCode:
-    """Follow a leader that speaks for itself."""
+    """Follows a leader that has announced itself."""
     error = checks.check_voter_request(quorum, leader_id, epoch)
     if error != ErrorCode.NONE:
         return error
@@ -241,8 +241,8 @@ def on_end_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request: 
 
 
 def _election_backoff_ms(quorum: Quorum, candidates: Sequence[ReplicaKey]) -> float:
-    """Return how long to wait before standing for election. The first in the list stands at once, and each further one
-    waits twice as long, so that the best log wins."""
+    """Returns the delay before starting an election. The first preferred candidate starts immediately, and each further
+    one waits twice as long, so that the most complete log wins."""
     position = next((i for i, key in enumerate(candidates) if key.matches(quorum.config.replica_key)), len(candidates))
     maximum_ms = quorum.config.election_backoff_max_ms
     if position >= len(candidates):
@@ -261,11 +261,11 @@ def on_end_quorum_epoch_response(quorum: Quorum, event: ResponseArrived, respons
     return True
 
 
-# ---- what the three share
+# ---- shared helpers
 
 
 def _check_address(quorum: Quorum, request: VoteRequest | BeginQuorumEpochRequest | EndQuorumEpochRequest) -> ErrorCode:
-    """Check that a request is for this cluster, and about its one partition."""
+    """Checks that a request is for this cluster and the metadata partition."""
     if checks.is_wrong_cluster(quorum, request.cluster_id):
         return ErrorCode.INCONSISTENT_CLUSTER_ID
     return ErrorCode.NONE if rpc.names_metadata_partition(request) else ErrorCode.INVALID_REQUEST
@@ -274,8 +274,8 @@ def _check_address(quorum: Quorum, request: VoteRequest | BeginQuorumEpochReques
 def _handle_common(
     quorum: Quorum, event: ResponseArrived, response: VoteResponse | BeginQuorumEpochResponse | EndQuorumEpochResponse
 ) -> bool | None:
-    """Handle what any answer of the three may tell. Returns None if it is about the one partition and no error, else
-    whether the sender may be asked again at once."""
+    """Handles the parts common to the three responses. Returns None for a successful response about the metadata
+    partition; otherwise whether the next request may be sent immediately."""
     if response.error_code != ErrorCode.NONE:
         return disagreements.on_refusal(quorum, event.node, response.error_code)
     if not rpc.names_metadata_partition(response):
@@ -291,7 +291,7 @@ def _handle_common(
 
 
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
-    """Handle a request that got no answer. If a voter is too old to decode a pre-vote, this node stands for election at
+    """Handles a request that got no response. If a voter is too old for pre-votes, this node becomes a candidate at
     once."""
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
         quorum.transition_to_candidate()
@@ -303,10 +303,10 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Stand for election soon, because the leader's process is gone. When it comes back it no longer leads, so nobody
-    needs to wait for it, or to refuse others their pre-vote for its sake. Kafka waits for the whole fetch timeout. The
-    other voters may still reach the leader, as a firewall refuses connections as well. They then deny the pre-vote, and
-    after a few tries this voter waits as Kafka's do."""
+    """Starts an election early, because the leader's process is gone. After a restart it is no longer leader, so there
+    is no need to wait for it, or to deny pre-votes for its sake. Kafka waits for the whole fetch timeout. The other
+    voters may still reach the leader, since a firewall also refuses connections. They then deny the pre-vote, and after
+    a few tries this voter waits like Kafka's."""
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:
         return

@@ -1,9 +1,10 @@
-"""What can happen to a quorum member (events), what it asks of the world (effects), and its settings.
+"""The inputs (events), outputs (effects) and configuration of the Raft state machine.
 
-`Quorum.step(event, now)` answers each event with a list of effects, to be performed strictly in order: that order is
-the durability contract. `PersistElection` and the snapshot effects must be on disk before any later effect is
-performed, so a vote or an epoch is durable before anyone hears of it. `SyncLog` alone is not waited for: it is answered
-by a `LogSynced` event, and until then the machine counts what is not synced as not written."""
+`Quorum.step(event, now)` returns a list of effects that must be performed strictly in order: that order is the
+durability contract. `PersistElection` and the snapshot effects must be on disk before any later effect is performed, so
+a vote or an epoch is durable before it is sent. Only `SyncLog` is asynchronous: a `LogSynced` event reports its
+completion, and until then unsynced records count as not written.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ MAX_BATCH_SIZE_BYTES = 8 * 1024 * 1024
 
 
 class Now(NamedTuple):
-    """One moment on both clocks: timers run on the monotonic one, records and reports carry the wall's."""
+    """One instant on both clocks: timers use the monotonic clock, and records and reports the wall clock."""
 
     ms: float
     wall_ms: int
@@ -37,7 +38,7 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     node_id: int
     directory_id: Uuid
     cluster_id: str
-    directory: str = ""  # messages name it, as meta.properties in it has the ids
+    directory: str = ""  # for messages: its meta.properties has the ids
     listener_name: str = "CONTROLLER"  # members talk to each other on this one
     endpoints: Endpoints = NO_ENDPOINTS
     can_become_voter: bool = True  # whether the node has the controller role
@@ -70,7 +71,7 @@ class QuorumConfig(msgspec.Struct, frozen=True):
 
 
 class TimePassed(msgspec.Struct, frozen=True):
-    """The deadline was reached, or there is another reason to look at the clock."""
+    """The deadline was reached, or there is another reason to check the timers."""
 
 
 class RequestArrived(msgspec.Struct, frozen=True):
@@ -84,13 +85,13 @@ class RequestArrived(msgspec.Struct, frozen=True):
 
 
 class ResponseArrived(msgspec.Struct, frozen=True):
-    """A `SendRequest` has got its answer, or the error that stands for it when none came."""
+    """The response to a `SendRequest`, or an error if none arrived."""
 
     correlation_id: int
     node: Node
     message: Message | None
     error: ErrorCode = ErrorCode.NONE
-    is_refused: bool = False  # nobody listens at the node's address: its process is gone
+    is_refused: bool = False  # connection refused: the node's process is gone
 
 
 class BatchAppended(msgspec.Struct, frozen=True):
@@ -102,8 +103,8 @@ class BatchAppended(msgspec.Struct, frozen=True):
 
 
 class LogSynced(msgspec.Struct, frozen=True):
-    """Everything below `end_offset`, where the log ended when the sync began, is durable. `truncations` tells whether
-    the log was cut since."""
+    """Everything below `end_offset`, the log end when the sync began, is durable. `truncations` shows whether the log
+    was truncated since."""
 
     end_offset: int
     truncations: int
@@ -116,8 +117,7 @@ class SnapshotCreated(msgspec.Struct, frozen=True):
 
 
 class SnapshotInstalled(msgspec.Struct, frozen=True):
-    """The snapshot that was fetched from the leader is durable and visible. The fields are what its control records
-    say."""
+    """The snapshot fetched from the leader is durable and visible. The fields come from its control records."""
 
     snapshot_id: OffsetAndEpoch
     kraft_version: int
@@ -125,7 +125,7 @@ class SnapshotInstalled(msgspec.Struct, frozen=True):
 
 
 class LogCleaned(msgspec.Struct, frozen=True):
-    """Retention has chosen this snapshot: what lies before it can be deleted."""
+    """Retention has chosen this snapshot: everything before it can be deleted."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -135,8 +135,7 @@ class ResignRequested(msgspec.Struct, frozen=True):
 
 
 class KRaftVersionRequested(msgspec.Struct, frozen=True):
-    """The controller finalises kraft.version. The machine's `upgrade_error` is the result, and None if it was
-    accepted."""
+    """The controller finalizes kraft.version. The result is the state machine's `upgrade_error`, None on success."""
 
     epoch: int
     kraft_version: int
@@ -144,13 +143,13 @@ class KRaftVersionRequested(msgspec.Struct, frozen=True):
 
 
 class BootstrapServersChanged(msgspec.Struct, frozen=True):
-    """These addresses take the place of `controller.quorum.bootstrap.servers`."""
+    """These addresses replace `controller.quorum.bootstrap.servers`."""
 
     servers: tuple[Address, ...]
 
 
 class VotersLost(msgspec.Struct, frozen=True):
-    """The disks of these voters are gone for good. The sender vouches for that: Raft cannot know it."""
+    """The disks of these voters are permanently lost. The sender guarantees this: Raft cannot verify it."""
 
     keys: frozenset[ReplicaKey]
 
@@ -201,7 +200,7 @@ class AppendAsFollower(msgspec.Struct, frozen=True):
 
 
 class SyncLog(msgspec.Struct, frozen=True):
-    """Make the log durable up to its end. A `LogSynced` answers this, and one sync may answer many of these."""
+    """Make the log durable up to its end. `LogSynced` reports completion, and one sync may cover many of these."""
 
     end_offset: int
 
@@ -211,14 +210,14 @@ class TruncateLog(msgspec.Struct, frozen=True):
 
 
 class AdvanceHighWatermark(msgspec.Struct, frozen=True):
-    """Everything below `offset` is committed. The offset never goes back."""
+    """Everything below `offset` is committed. The offset never decreases."""
 
     offset: int
 
 
 class ChangeLeader(msgspec.Struct, frozen=True):
-    """Who leads, as listeners are to learn it. With `start_offset`, this node leads. A listener hears of that only once
-    it has been fed past that offset, and so past all records of earlier epochs."""
+    """A leader change for the listeners. `start_offset` is set if this node is the leader. A listener is then notified
+    only after it has read past that offset, and so past all records of earlier epochs."""
 
     leader_id: int | None
     epoch: int
@@ -237,7 +236,7 @@ class SendResponse(msgspec.Struct, frozen=True):
 
 
 class SendRecords(msgspec.Struct, frozen=True):
-    """Answer a Fetch with records of the log below `end_offset`, which the performer reads into the response."""
+    """Respond to a Fetch with the records below `end_offset`, which the driver reads from the log."""
 
     request_id: int
     message: Message
@@ -248,7 +247,7 @@ class SendRecords(msgspec.Struct, frozen=True):
 
 
 class SendSnapshot(msgspec.Struct, frozen=True):
-    """Answer a FetchSnapshot with a slice of the snapshot, or with SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE."""
+    """Respond to a FetchSnapshot with a slice of the snapshot, SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE."""
 
     request_id: int
     message: Message
@@ -258,7 +257,7 @@ class SendSnapshot(msgspec.Struct, frozen=True):
 
 
 class BeginSnapshot(msgspec.Struct, frozen=True):
-    """Start to write the snapshot that the leader names. If another one was begun before, give it up."""
+    """Start writing the snapshot that the leader names, and abandon any unfinished one."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -268,14 +267,14 @@ class AppendSnapshot(msgspec.Struct, frozen=True):
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True):
-    """Freeze the snapshot that was begun, cut the whole log, and start it where the snapshot ends. `SnapshotInstalled`
+    """Freeze the fetched snapshot, truncate the whole log, and restart it at the snapshot's end. `SnapshotInstalled`
     follows."""
 
     snapshot_id: OffsetAndEpoch
 
 
 class AbandonSnapshot(msgspec.Struct, frozen=True):
-    """Give up the snapshot that was begun."""
+    """Discard the partly fetched snapshot."""
 
 
 class DeleteBefore(msgspec.Struct, frozen=True):
@@ -285,7 +284,7 @@ class DeleteBefore(msgspec.Struct, frozen=True):
 
 
 class CompleteShutdown(msgspec.Struct, frozen=True):
-    """There is nothing more to say to the others. `timed_out` tells that they did not take over in time."""
+    """The graceful shutdown is over. `timed_out` means that no other voter took over in time."""
 
     timed_out: bool
 
@@ -312,9 +311,9 @@ Effect: TypeAlias = (
 
 
 class QuorumInvariantError(Exception):
-    """The quorum broke an invariant of Raft as seen from here (two leaders in an epoch, committed records to be cut).
-    Going on could lose committed records, so the process stops."""
+    """This node saw a Raft invariant violated (two leaders in one epoch, truncation of committed records). Continuing
+    could lose committed records, so the process stops."""
 
 
 class DuplicateNodeIdError(Exception):
-    """Another process that has this node's id leads the quorum. The text is for the operator."""
+    """Another process with this node's id leads the quorum. The message is for the operator."""

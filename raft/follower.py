@@ -1,4 +1,4 @@
-"""Not leading: Follower fetches from a known leader, Unattached looks for one. Voters and observers alike.
+"""The passive states of voters and observers: Follower fetches from a known leader, and Unattached looks for one.
 
 Counterparts in Kafka: FollowerState, UnattachedState.
 """
@@ -13,7 +13,7 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey
 
 @dataclass(slots=True)
 class Unattached:
-    """Knows the epoch, but not where its leader is; at most the leader's id."""
+    """Knows the epoch and perhaps the leader's id, but not the leader's address."""
 
     epoch: int
     election_at_ms: float
@@ -25,7 +25,7 @@ class Unattached:
 
 @dataclass(slots=True)
 class FetchingSnapshot:
-    """The snapshot that the leader told us to take instead of records, and how much of it is here."""
+    """The snapshot that is being fetched from the leader, and its progress."""
 
     snapshot_id: OffsetAndEpoch
     position: int = 0
@@ -36,11 +36,11 @@ class Follower:
     epoch: int
     leader_id: int
     leader_endpoints: Endpoints
-    fetch_at_ms: float  # without a successful fetch until then, a voter stands for election
-    update_voter_at_ms: float  # when to look again whether our entry in the voter set is up to date
+    fetch_at_ms: float  # without a successful fetch by then, a voter starts an election
+    update_voter_at_ms: float  # when to check again that our entry in the voter set is up to date
     voted_key: ReplicaKey | None = None
     high_watermark: int | None = None
     has_fetched: bool = False
     has_updated_leader: bool = False
-    is_caught_up: bool = False  # whether the last answer brought everything that was committed
+    is_caught_up: bool = False  # whether the last response contained all committed records
     fetching_snapshot: FetchingSnapshot | None = None

@@ -1,9 +1,10 @@
-"""Leading: what each replica has, how far the quorum has committed, and whether the quorum is still there.
+"""The leader's state: the progress of each replica, the high watermark, and check-quorum.
 
-The leader's own offset counts only as far as its log is synced; another voter's, as far as it fetched (it syncs before
-it fetches on). The high watermark never goes back, and does not move before a record of the leader's own epoch is on a
-majority (Raft, section 5.4.2). Without fetches from a majority for 1.5 fetch timeouts the leader resigns (KAFKA-15489).
-Counterparts in Kafka: LeaderState, ResignedState, AddVoterHandlerState, RemoveVoterHandlerState, KRaftVersionUpgrade.
+The leader's own offset counts only as far as its log is synced, and another voter's as far as it has fetched (it syncs
+before each fetch). The high watermark never decreases, and does not advance until a majority has a record of the
+leader's own epoch (Raft, section 5.4.2). Without fetches from a majority for 1.5 fetch timeouts, the leader resigns
+(KAFKA-15489). Counterparts in Kafka: LeaderState, ResignedState, AddVoterHandlerState, RemoveVoterHandlerState,
+KRaftVersionUpgrade.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ OBSERVER_SESSION_TIMEOUT_MS = 300_000
 CAUGHT_UP_TIMEOUT_MS = 3_600_000
 NEVER = float("-inf")
 TRACKED_DIRECTORIES_MAX = 1000
-"""Of how many replicas the directories are remembered."""
+"""The number of replicas whose directory ids are tracked to detect duplicate node ids."""
 
 
 @dataclass(slots=True)
 class ReplicaProgress:
-    """How far one replica has got. `end_offset` is None until the replica has fetched in this epoch. DescribeQuorum
-    shows the two timestamps."""
+    """The progress of one replica. `end_offset` is None until it has fetched in this epoch. DescribeQuorum shows the
+    two timestamps."""
 
     key: ReplicaKey
     listeners: Endpoints = NO_ENDPOINTS
@@ -58,7 +59,7 @@ class PendingAddVoter:
     ack_when_committed: bool
     expires_at_ms: float
     last_offset: int | None = None
-    is_answered: bool = False
+    has_responded: bool = False
 
 
 @dataclass(slots=True)
@@ -83,7 +84,7 @@ class Leader:
     is_resign_requested: bool = False
     pending_add: PendingAddVoter | None = None
     pending_remove: PendingRemoveVoter | None = None
-    volatile_voters: VoterSet | None = None  # under kraft.version 0, what the voters have told of themselves
+    volatile_voters: VoterSet | None = None  # under kraft.version 0, the details that voters have reported
     voted_key: None = field(default=None, init=False)
     _fetched_voters: set[int] = field(default_factory=set)
     _directories: dict[int, tuple[Uuid | None, Uuid | None]] = field(default_factory=dict)
@@ -107,8 +108,8 @@ class Leader:
 
     @property
     def majority_heard_ms(self) -> float:
-        """When a majority had last fetched, or elected this leader. It is infinity for a sole voter, who is a majority
-        by itself."""
+        """When a majority last fetched, or elected this leader. Infinity for a sole voter, which is a majority by
+        itself."""
         return self.check_quorum_deadline_ms - self.check_quorum_timeout_ms
 
     # ---- replicas
@@ -118,13 +119,13 @@ class Leader:
         return voter is not None and voter.key.matches(key)
 
     def progress(self, key: ReplicaKey) -> ReplicaProgress:
-        """Return the progress of a replica, as voter or observer. A new replica gets an entry."""
+        """Returns the progress of a replica, as voter or observer. A new replica gets an entry."""
         if self.is_voter(key):
             return self.voters[key.id]
         return self.observers.setdefault(key, ReplicaProgress(key))
 
     def set_voters(self, voters: VoterSet) -> None:
-        """Take over a new voter set. Observers may become voters and the other way round, and keep their progress."""
+        """Adopts a new voter set. Observers that become voters, and the reverse, keep their progress."""
         old = dict(self.voters)
         self.voters = {}
         for node in voters:
@@ -146,15 +147,15 @@ class Leader:
         return self.observers.get(key) or ReplicaProgress(key)
 
     def active_observers(self, now: Now) -> list[ReplicaProgress]:
-        """Return the observers that have fetched in the last five minutes, and forget the others."""
+        """Returns the observers that have fetched in the last five minutes, and drops the others."""
         for key, progress in list(self.observers.items()):
             if now.ms - progress.last_fetch_ms >= OBSERVER_SESSION_TIMEOUT_MS and key != self.local.key:
                 del self.observers[key]
         return [self.observers[key] for key in sorted(self.observers, key=lambda key: (key.id, key.wire_directory_id))]
 
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
-        """Return the directories of two processes that have one id, if these fetch by turns. A node that has only got a
-        new disk changes its directory once, and None is returned."""
+        """Returns the directory ids of two processes that fetch alternately with the same node id. Returns None for a
+        node with a new disk, whose directory id changes only once."""
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:
             return None
@@ -162,8 +163,8 @@ class Leader:
         return (key.directory_id, latest) if key.directory_id == before and latest is not None else None
 
     def is_caught_up(self, key: ReplicaKey, now: Now) -> bool:
-        """Whether an observer is good enough to become a voter: it has reached the log's end once, and has fetched
-        within the hour."""
+        """Whether an observer can become a voter: it has reached the log end once, and has fetched within the last
+        hour."""
         progress = self.observers.get(key)
         return (
             progress is not None
@@ -172,7 +173,7 @@ class Leader:
         )
 
     def voters_needing_begin_epoch(self, now: Now) -> list[ReplicaKey]:
-        """Return the voters that do not fetch, because they may not know of this leader."""
+        """Returns the voters that are not fetching, and so may not know of this leader."""
         return [
             progress.key
             for voter_id, progress in sorted(self.voters.items())
@@ -180,20 +181,20 @@ class Leader:
         ]
 
     def successors(self) -> list[ReplicaKey]:
-        """Return the other voters, the one with the most complete log first."""
+        """Returns the other voters, the one with the most complete log first."""
         return [progress.key for progress in self._by_descending_offset() if not progress.key.matches(self.local.key)]
 
-    # ---- commitment
+    # ---- high watermark
 
     def on_local_sync(self, end_offset: int) -> bool:
-        """Take note that the leader's own log is durable to `end_offset`. Returns True if the high watermark rose."""
+        """Records that the leader's own log is durable to `end_offset`. Returns True if the high watermark rose."""
         progress = self.progress(self.local.key)
         assert progress.end_offset is None or progress.end_offset <= end_offset, (progress, end_offset)
         progress.end_offset = end_offset
         return self.maybe_advance_high_watermark()
 
     def on_fetch(self, key: ReplicaKey, fetch_offset: int, leader_end_offset: int, now: Now) -> bool:
-        """Take note that a replica's log is durable to `fetch_offset`. Returns True if the high watermark rose."""
+        """Records that a replica's log is durable to `fetch_offset`. Returns True if the high watermark rose."""
         self.progress(key).on_fetch(fetch_offset, leader_end_offset, now)
         self.on_voter_heard(key, now)
         return self.is_voter(key) and self.maybe_advance_high_watermark()
@@ -213,7 +214,7 @@ class Leader:
 
         return sorted(self.voters.values(), key=rank, reverse=True)
 
-    # ---- the quorum itself
+    # ---- check-quorum
 
     @property
     def check_quorum_deadline_ms(self) -> float:
@@ -221,7 +222,7 @@ class Leader:
         return float("inf") if len(self.voters) == 1 and self.leader_id in self.voters else self.check_quorum_at_ms
 
     def on_voter_heard(self, key: ReplicaKey, now: Now) -> None:
-        """Take note that a voter has fetched. Once a majority has, the leader may go on for another period."""
+        """Records a voter's fetch. Once a majority has fetched, the check-quorum deadline is extended."""
         if self.is_voter(key):
             self._fetched_voters.add(key.id)
         majority = len(self.voters) // 2 + 1
@@ -234,8 +235,7 @@ class Leader:
 
 @dataclass(slots=True)
 class Resigned:
-    """This node was the leader of this epoch and will not lead it again. It tells the voters so until each has
-    acknowledged it."""
+    """The former leader of this epoch. It sends EndQuorumEpoch until each voter has acknowledged it."""
 
     epoch: int
     leader_id: int

@@ -1,11 +1,10 @@
-"""What Raft tells the state machines on top of it, in order: snapshots, committed batches, who leads.
+"""Delivers snapshots, committed batches and leader changes, in order, to the state machines on top of Raft.
 
-A listener that registers is fed everything from the start: the latest snapshot, then the log from there to the high
-watermark, and what follows. The node's own leadership is told only once the listener has been fed past the record that
-opened the epoch, and with it all records of earlier epochs; any other change of leader as soon as it is known.
-Batches that this node appended itself are handed on as the objects that they were; all others are read from the log and
-decoded record by record as the listener walks them, so no batch, however large, holds up the event loop by itself.
-Counterparts in Kafka: RaftClient.Listener, ListenerContext, BatchReader.
+A new listener gets the latest snapshot, then the log from there to the high watermark, and then all later commits. It
+is notified of this node's own leadership only after it has read the epoch's first record, and so all records of earlier
+epochs; other leader changes are delivered as soon as they are known. Batches that this node appended are passed on as
+the original objects. All others are read from the log and decoded lazily, record by record, so that a large batch does
+not block the event loop. Counterparts in Kafka: RaftClient.Listener, ListenerContext, BatchReader.
 """
 
 from __future__ import annotations
@@ -33,8 +32,7 @@ VersionedRecord = tuple[Message, int]
 
 
 class LazyRecords(Sequence[VersionedRecord]):
-    """The records of a batch, which are decoded anew each time somebody walks over them. Raises DecodeError at a record
-    that is unknown."""
+    """The records of a batch, decoded again on each iteration. Raises DecodeError at an unknown record."""
 
     __slots__ = ("_batch",)
 
@@ -68,7 +66,7 @@ class CommittedBatch(msgspec.Struct, frozen=True):
 
 
 def committed_batch(batch: RecordBatch, records: Sequence[VersionedRecord] | None = None) -> CommittedBatch:
-    """Describe a batch of the log. `records` are the objects that it was built from, if they are at hand."""
+    """Wraps a batch of the log. `records` are the objects that it was built from, if available."""
     is_control = batch.is_control
     return CommittedBatch(
         batch.base_offset,
@@ -82,20 +80,19 @@ def committed_batch(batch: RecordBatch, records: Sequence[VersionedRecord] | Non
 
 
 class Listener(Protocol):
-    """A state machine. Its methods are called on the event loop and return soon: the listener queues what takes
-    long."""
+    """A state machine. Its methods are called on the event loop and must return quickly; it queues slow work."""
 
     def on_commit(self, batch: CommittedBatch) -> None: ...
 
     def on_load_snapshot(self, snapshot: LoadedSnapshot) -> None:
-        """Forget everything: the state is now what the snapshot says."""
+        """Replaces the whole state with the snapshot."""
         ...
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None: ...
 
 
 class CommittedLog(Protocol):
-    """Where a feed finds what to tell its listener. The driver is one."""
+    """The log as a `ListenerContext` reads it. The driver implements it."""
 
     @property
     def committed_offset(self) -> int: ...
@@ -110,8 +107,8 @@ class CommittedLog(Protocol):
 
 
 class BatchCache:
-    """The newest batches that this node has appended as leader, by base offset. Listeners get them from here and not
-    from the log."""
+    """The newest batches that this node has appended as leader, by base offset. It saves listeners from reading and
+    decoding them."""
 
     def __init__(self) -> None:
         self._batches: dict[int, CommittedBatch] = {}
@@ -133,7 +130,7 @@ class BatchCache:
 
 
 class ListenerContext:
-    """Brings one listener up to date and keeps it there, in a task of its own."""
+    """Keeps one listener up to date, in its own task."""
 
     def __init__(
         self,
@@ -169,7 +166,7 @@ class ListenerContext:
 
     @property
     def is_at_rest(self) -> bool:
-        """The listener has been told all there is to tell."""
+        """Whether everything has been delivered to the listener."""
         return not self._wake.is_set() and not self._has_updates
 
     @property
@@ -209,18 +206,18 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Load the latest snapshot if the listener is new, or if what it needs next is no longer in the log. Returns
-        False if it needs none."""
+        """Loads the latest snapshot if the listener is new, or if its next offset is no longer in the log. Returns
+        False if it needs no snapshot."""
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False
         snapshot_id = self._source.latest_snapshot_id
         if snapshot_id is None or snapshot_id == BOOTSTRAP_SNAPSHOT_ID:
-            # The snapshot that formatting leaves behind is for Raft alone.
+            # The bootstrap snapshot is only for Raft itself.
             assert self._source.log_start_offset == 0, "the log's start is gone and no snapshot covers it"
             self.next_offset = 0
             return True
         snapshot = await self._source.load_snapshot(snapshot_id)
-        if snapshot is not None:  # it is None if a newer one has taken its place meanwhile
+        if snapshot is not None:  # None if a newer snapshot has replaced it meanwhile
             self.next_offset = snapshot_id.offset
             self._listener.on_load_snapshot(snapshot)
         return True
@@ -243,8 +240,7 @@ class ListenerContext:
         self._listener.on_commit(batch)
 
     def _intact(self, records: Buffer) -> Iterator[RecordBatch]:
-        """Yield the batches, and raise DecodeError at one that is damaged: committed records must not be skipped
-        because they cannot be read."""
+        """Yields the batches. Raises DecodeError at a corrupt one, because committed records must never be skipped."""
         for batch in iter_batches(memoryview(records), partial_tail=True):
             if not batch.is_valid_crc():
                 raise DecodeError(f"the committed batch at offset {batch.base_offset} is damaged")

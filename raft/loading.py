@@ -1,7 +1,7 @@
-"""Reading back, at start, what the log says of Raft itself: kraft.version and the voters.
+"""Loads kraft.version and the voters from the log at startup.
 
-Waits for the disk; the driver runs it off the event loop, before anyone else has the log.
-Counterpart in Kafka: KRaftControlRecordStateMachine.updateState.
+This blocks on the disk, so the driver runs it off the event loop, before the log has other users. Counterpart in Kafka:
+KRaftControlRecordStateMachine.updateState.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ READ_SIZE_BYTES = 1024 * 1024
 
 
 def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: VoterSet) -> Membership:
-    """Read the voters and kraft.version from the latest snapshot and the whole log after it, committed or not. Raises
+    """Reads the voters and kraft.version from the latest snapshot and the whole log after it, committed or not. Raises
     SnapshotError or DecodeError."""
     membership = Membership(static_voters)
     offset = outline.start_offset

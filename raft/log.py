@@ -1,8 +1,8 @@
-"""What Raft needs of a log: the outline that the pure machine keeps of it, and the Protocols that the driver works on.
+"""Raft's view of the log: the outline that the state machine keeps, and the protocols that the driver uses.
 
-The machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids), changes it as it emits the
-effects that change the log, and so knows at each moment what the log will hold once the effects so far are performed.
-The driver asserts that the two agree. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
+The state machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids) and updates it as it
+emits effects, so it always knows the state of the log after the pending effects. After appends, the driver asserts that
+the two agree. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
 
     start_offset <= end_offset; epochs ascend strictly, their start offsets ascend; if start_offset > 0, a snapshot
     covers it.
@@ -20,7 +20,7 @@ from protocol.ids import OffsetAndEpoch
 
 Buffer = bytes | bytearray | memoryview
 
-# The snapshot that formatting leaves behind. It has the voters and kraft.version, and is never replicated.
+# The snapshot written by formatting. It has the voters and kraft.version, and is never replicated.
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(0, 0)
 
 
@@ -31,8 +31,8 @@ class ValidationKind(Enum):
 
 
 class Validation(NamedTuple):
-    """How a follower's position relates to this log: it has the same history, its history has parted from this log's,
-    or it needs a snapshot. `at` says where, or which snapshot."""
+    """How a follower's position relates to this log: it is valid, it has diverged, or it needs a snapshot. `at` is the
+    point of divergence, or the snapshot."""
 
     kind: ValidationKind
     at: OffsetAndEpoch
@@ -62,7 +62,7 @@ class LogOutline:
 
     @property
     def last_epoch(self) -> int:
-        """The epoch of the last record, or of the snapshot that an empty log stands on."""
+        """The epoch of the last record, or of the latest snapshot if the log is empty."""
         if self.epochs:
             return self.epochs[-1].epoch
         snapshot = self.latest_snapshot
@@ -88,7 +88,7 @@ class LogOutline:
         assert epoch == self.epochs[-1].epoch, (self, epoch)
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Return the largest epoch at or before `epoch` that the log knows, and where it ends."""
+        """Returns the largest epoch at or before `epoch` that the log knows, and where it ends."""
         if not self.epochs or epoch > self.epochs[-1].epoch:
             return self.end
         if epoch == self.epochs[-1].epoch:
@@ -119,7 +119,8 @@ class LogOutline:
         return Validation(ValidationKind.VALID, OffsetAndEpoch(offset, epoch))
 
     def truncation_offset(self, divergence: OffsetAndEpoch) -> int:
-        """Return where to cut the log after a leader said that our histories part at or before `divergence`."""
+        """Returns the offset to truncate to after the leader reported that the logs diverge at or before
+        `divergence`."""
         if divergence.epoch == 0:
             return min(divergence.offset, self.end_offset)
         local = self.end_offset_for_epoch(divergence.epoch)
@@ -131,18 +132,18 @@ class LogOutline:
         del self.epochs[bisect_left(self.epochs, offset, key=lambda entry: entry.start_offset) :]
 
     def truncate_to_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Drop every record: the log now starts, empty, where the snapshot ends."""
+        """Drops all records, and restarts the log at the snapshot's end."""
         self.start_offset = self.end_offset = snapshot_id.offset
         self.epochs.clear()
         self.forget_snapshots_before(snapshot_id)
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Add a snapshot, unless the log has moved on past it while it was written."""
+        """Adds a snapshot, unless the log has moved on past it while it was written."""
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
             insort(self.snapshots, snapshot_id)
 
     def advance_start(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Take note that records and snapshots before this snapshot were deleted."""
+        """Records that records and snapshots before this snapshot were deleted."""
         assert snapshot_id in self.snapshots and snapshot_id.offset <= self.end_offset, (self, snapshot_id)
         self.start_offset = max(self.start_offset, snapshot_id.offset)
         self.forget_snapshots_before(snapshot_id)
@@ -158,8 +159,8 @@ class LogOutline:
 
 
 class LogRange(Protocol):
-    """Bytes of the log from the beginning of a batch on; they may end within a batch. `read_nowait` returns None where
-    it would have to wait for the disk. `read` may wait, and may run in another thread."""
+    """Bytes of the log that start at a batch boundary, and may end within a batch. `read_nowait` returns None if it
+    would block on the disk. `read` may block, and may run in another thread."""
 
     @property
     def base_offset(self) -> int:
@@ -173,7 +174,7 @@ class LogRange(Protocol):
 
 class RawSnapshotWriter(Protocol):
     """A snapshot that is being written under a temporary name. `freeze` makes it durable, and then visible; `close`
-    gives it up if it was not frozen. Both may wait for the disk and may run in another thread."""
+    discards it if it was not frozen. Both may block on the disk and may run in another thread."""
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch: ...
@@ -195,8 +196,7 @@ class RawSnapshotReader(Protocol):
 
 
 class NoSpaceError(Exception):
-    """An append has failed and left nothing behind, because the disk is full for example. The same append may succeed
-    later."""
+    """An append failed without changing the log, for example because the disk is full. It can be retried."""
 
 
 class ReplicatedLog(Protocol):
@@ -205,7 +205,7 @@ class ReplicatedLog(Protocol):
     appends may also raise NoRoom."""
 
     def outline(self) -> LogOutline:
-        """Return a new outline of what is on disk."""
+        """Returns a new outline of the log on disk."""
         ...
 
     @property
@@ -219,19 +219,19 @@ class ReplicatedLog(Protocol):
 
     @property
     def size(self) -> int:
-        """How many bytes the segments have."""
+        """The total size of the segments in bytes."""
         ...
 
     def append_as_leader(self, batches: Buffer, epoch: int) -> None:
-        """Append batches whose offsets and leader epoch are already in place."""
+        """Appends batches whose offsets and leader epoch are already in place."""
         ...
 
     def append_as_follower(self, batches: Sequence[Buffer], epoch: int) -> None:
-        """Append a leader's batches, none of them of a later epoch."""
+        """Appends a leader's batches, none of them of a later epoch."""
         ...
 
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> LogRange:
-        """Find the records from the batch that holds `start_offset` on, below `end_offset`, up to `max_bytes` but at
+        """Finds the records from the batch that contains `start_offset` up to `end_offset`: at most `max_bytes`, but at
         least one batch."""
         ...
 
@@ -240,16 +240,16 @@ class ReplicatedLog(Protocol):
     def truncate_to_snapshot(self, snapshot_id: OffsetAndEpoch) -> None: ...
 
     def begin_sync(self) -> Callable[[], None]:
-        """Return a job, for any thread, that makes durable what was appended before this call. There is one such job at
-        a time."""
+        """Returns a job, for any thread, that syncs everything appended before this call. Only one such job runs at a
+        time."""
         ...
 
     def end_sync(self) -> None:
-        """Take note that the job has succeeded."""
+        """Records that the job has succeeded."""
         ...
 
     def sync_files(self) -> Callable[[], None]:
-        """Return a job, for any thread, that makes the log durable as it is. It may run beside the syncs above."""
+        """Returns a job, for any thread, that makes the log durable as it is. It may run beside the syncs above."""
         ...
 
     def advance_high_watermark(self, offset: int) -> None: ...
@@ -257,28 +257,29 @@ class ReplicatedLog(Protocol):
     def create_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotWriter: ...
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Take note that a snapshot was frozen."""
+        """Records that a snapshot was frozen."""
         ...
 
     def open_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotReader | None: ...
 
     def snapshot_to_keep(self, now_ms: int) -> OffsetAndEpoch | None:
-        """Return the oldest snapshot to keep, by retention; None if nothing before it has to be deleted."""
+        """Returns the oldest snapshot to keep, by retention; None if nothing before it has to be deleted."""
         ...
 
     def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Stop counting segments and snapshots that lie wholly before this snapshot as part of the log."""
+        """Removes the segments and snapshots that are entirely before this snapshot from the log, but not yet from
+        disk."""
         ...
 
     def take_deletions(self, now_ms: int) -> Callable[[], None] | None:
-        """Return a job, for any thread, that removes the files which are no longer part of the log, once nobody can be
-        reading them."""
+        """Returns a job, for any thread, that deletes the files that are no longer part of the log, once no read can
+        still be using them."""
         ...
 
     def close(self) -> None:
-        """Sync and close the log. This may wait for the disk."""
+        """Syncs and closes the log. This may wait for the disk."""
         ...
 
     def abandon(self) -> None:
-        """Close the log after a failure. Nothing more is written."""
+        """Closes the log after a failure. Nothing more is written."""
         ...

@@ -1,14 +1,15 @@
-"""A limit on lines that would fill the log: what is tried again after a few milliseconds fails for the same reason each
-time. Such a line is worth saying at once, and then once a period.
+"""Rate limiting for log messages. An operation that is retried every few milliseconds fails for the same reason each
+time, so its message is logged once immediately, and then once per period.
 
-The caller tells the time, in the unit that the period has."""
+The caller passes the time, in the same unit as the period.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Hashable
 from typing import Final
 
-KEYS_MAX: Final = 100  # lines that other nodes cause count as well, so there has to be a limit
+KEYS_MAX: Final = 100  # other nodes can cause messages, so there must be a limit
 
 
 class LogThrottle:
@@ -17,7 +18,7 @@ class LogThrottle:
         self._logged_at: dict[Hashable, float] = {}
 
     def is_due(self, key: Hashable, now: float) -> bool:
-        """Whether to log this now. If so, it is not due again before the period is over."""
+        """Whether to log this message now. If so, it is not due again until the period is over."""
         self._logged_at = {each: at for each, at in self._logged_at.items() if now - at < self._period}
         if key in self._logged_at or len(self._logged_at) >= KEYS_MAX:
             return False

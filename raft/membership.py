@@ -1,10 +1,10 @@
-"""Who belongs to the quorum: describing it, and changing it one voter at a time (KIP-853).
+"""Quorum membership: DescribeQuorum, and adding, removing and updating one voter at a time (KIP-853).
 
-A change is one VotersRecord, in force from its append on; a second one may start only when the first is committed and
-the leader has committed in its own epoch, so any two successive majorities overlap. Under kraft.version 0 voters come
-from the config and cannot change; the leader then merely gathers what the voters tell of themselves, for the upgrade to
-1.
-Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler, UpdateVoterHandler, KRaftVersionUpgrade, DescribeQuorum.
+A change is one VotersRecord, which takes effect when it is appended. The next change may start only after that record
+is committed and the leader has committed a record of its own epoch, so any two successive majorities overlap. Under
+kraft.version 0, voters come from the configuration and cannot change; the leader only collects the details that voters
+report, for the upgrade to 1. Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler, UpdateVoterHandler,
+KRaftVersionUpgrade, DescribeQuorum.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
-"""The last voter begins so far above its own epoch, and so above those that the lost voters reached without it."""
+"""The last voter raises its epoch by this much, to get above any epoch that the lost voters reached without it."""
 
 
 # ---- DescribeQuorum
@@ -96,7 +96,7 @@ def _replica_state(
     return state
 
 
-# ---- what every change of voters is asked, and has to wait for
+# ---- checks shared by all voter changes
 
 
 class Refusal(NamedTuple):
@@ -105,8 +105,8 @@ class Refusal(NamedTuple):
 
 
 def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> Refusal | None:
-    """Check that a request to add or to remove a voter is for this cluster and its leader, and names the voter in
-    full."""
+    """Checks that a request to add or remove a voter is for this cluster and its leader, and has a complete voter
+    key."""
     if checks.is_wrong_cluster(quorum, request.cluster_id):
         reason = f"the request is for cluster {request.cluster_id}, this is {quorum.config.cluster_id}"
         return Refusal(ErrorCode.INCONSISTENT_CLUSTER_ID, reason)
@@ -120,7 +120,7 @@ def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoter
 
 
 def _blocker(quorum: Quorum, leader: Leader) -> str | None:
-    """Return why no change of voters can start now; None if one can."""
+    """Returns why no change of voters can start now; None if one can."""
     if leader.pending_add is not None or leader.pending_remove is not None:
         return "the leader is still busy with an earlier change of the voters"
     if leader.high_watermark is None:
@@ -208,19 +208,19 @@ def _append_added_voter(quorum: Quorum, pending: PendingAddVoter, versions: tupl
     voters = quorum.membership.voters.add(VoterNode(pending.voter, pending.endpoints, *versions))
     assert voters is not None, pending
     pending.last_offset = quorum.append_control([voters_record(voters)])
-    if not pending.ack_when_committed and not pending.is_answered:
-        pending.is_answered = True
+    if not pending.ack_when_committed and not pending.has_responded:
+        pending.has_responded = True
         quorum.respond(pending.request_id, add_voter_response(ErrorCode.NONE))
 
 
 def _finish_add(quorum: Quorum, leader: Leader, error: ErrorCode, message: str | None = None) -> None:
     pending, leader.pending_add = leader.pending_add, None
-    if pending is not None and not pending.is_answered:
+    if pending is not None and not pending.has_responded:
         quorum.respond(pending.request_id, add_voter_response(error, message))
 
 
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
-    """Give up adding a voter that did not answer."""
+    """Aborts adding a voter that did not respond."""
     leader = quorum.state
     if isinstance(leader, Leader) and leader.pending_add is not None:
         pending = leader.pending_add
@@ -271,7 +271,7 @@ def _finish_remove(quorum: Quorum, leader: Leader, error: ErrorCode) -> None:
         quorum.respond(pending.request_id, remove_voter_response(error))
 
 
-# ---- pending changes: committed, expired, or left behind
+# ---- pending changes: committed, expired, or aborted
 
 
 def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
@@ -289,8 +289,7 @@ def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
 
 
 def expire_pending(quorum: Quorum, leader: Leader) -> float:
-    """Give up on changes that took too long, though their records may still be committed. Returns when to look
-    again."""
+    """Times out pending changes, although their records may still be committed. Returns when to check again."""
     now_ms = quorum.now.ms
     if leader.pending_add is not None and now_ms >= leader.pending_add.expires_at_ms:
         _finish_add(quorum, leader, ErrorCode.REQUEST_TIMED_OUT)
@@ -359,12 +358,12 @@ def _voter_of(request: UpdateRaftVoterRequest) -> VoterNode:
     )
 
 
-# ---- the other side: a voter keeps its entry up to date, an observer may join
+# ---- the follower's side: a voter keeps its entry up to date, and an observer may join
 
 
 def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
-    """Tell the leader of changed endpoints or versions. Returns None if there was nothing to send, so that a fetch may
-    go instead."""
+    """Reports changed endpoints or versions to the leader. Returns None if there was nothing to send, so that a fetch
+    can be sent instead."""
     if quorum.now.ms < follower.update_voter_at_ms:
         return None
     if quorum.membership.is_reconfiguration_supported:
@@ -381,8 +380,8 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 
 
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
-    """With `controller.quorum.auto.join.enable`, ask to become a voter. If a voter has this node's id on another disk,
-    ask to remove that one first."""
+    """With `controller.quorum.auto.join.enable`, asks to become a voter. If a voter has this node's id and another
+    directory id, it first asks to remove that voter."""
     config = quorum.config
     is_due = (
         config.auto_join
@@ -445,8 +444,7 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
-    """Handle the answer to a request to join. If the leader cannot do it now, this node asks again in the next
-    period."""
+    """Handles the response to a request to join. If the leader is busy, this node retries in the next period."""
     error = rpc.error_code(code)
     if error == ErrorCode.NONE or error in expected:
         return True
@@ -458,8 +456,9 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
 
 
 def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
-    """Go on as the only voter, if all others are lost. No election could ever end otherwise. Records that only the lost
-    voters had are gone with them. Kafka has no counterpart, so each record here removes one voter, as its own do."""
+    """Makes this node the only voter if all others are lost, since no election could succeed otherwise. Records that
+    only the lost voters had are gone. Kafka has no such operation, so each record here removes one voter, as Kafka's
+    own do."""
     voters = quorum.membership.voters
     others = [key for key in voters.keys if key.id != quorum.config.node_id]
     is_busy = quorum.is_leader or quorum.installing or quorum.is_shutting_down
@@ -483,7 +482,7 @@ def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
 
 
 def on_kraft_version_requested(quorum: Quorum, event: KRaftVersionRequested) -> ErrorCode | None:
-    """Finalise kraft.version 1. Returns None if that is accepted, or was so before."""
+    """Finalizes kraft.version 1. Returns None on success, or if it already was."""
     leader = quorum.state
     level = quorum.membership.kraft_version
     if not isinstance(leader, Leader) or leader.epoch != event.epoch:

@@ -1,8 +1,8 @@
-"""What is wrong between this node and others, and since when: one place that counts it and says it now and then.
+"""Tracks errors between this node and its peers, and logs them at a limited rate.
 
-Whoever meets a error reports it each time, however often it tries again, and says when it is over. The log hears of
-it once it has lasted for some seconds (a node that starts anew is back sooner), then once a minute, and when it is
-over, if it was told at all. What is not reported for a while is forgotten: nobody tries any more.
+Callers report an error on every failed attempt, and resolve it on success. It is logged once it has lasted for some
+seconds (a restarting node is back sooner), then once a minute, and once more when it is resolved. An error that is no
+longer reported expires.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ LOG_AFTER_S: Final = 10.0
 LOG_INTERVAL_S: Final = 60.0
 EXPIRE_AFTER_S: Final = 15.0
 ERRORS_MAX: Final = 100
-"""Troubles that other nodes cause count as well, so there has to be a limit."""
+"""Other nodes can cause errors, so there must be a limit."""
 
 
 class _PeerError:
@@ -52,8 +52,8 @@ class PeerErrorLog:
         level: int = logging.WARNING,
         log_after_s: float = LOG_AFTER_S,
     ) -> None:
-        """Report a error. `subject` and `cause` make a sentence: "controller 2 at host:9093" "cannot be reached". A
-        new cause is logged before the minute is over, a new `detail` is not."""
+        """Reports an error. `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A
+        new cause is logged without waiting for the minute to pass; a new `detail` is not."""
         now_s = self._now_s()
         self._forget(now_s)
         error = self._errors.get(key)
@@ -67,13 +67,13 @@ class PeerErrorLog:
             self._logger.log(level, "%s%s", error.describe(now_s), detail)
 
     def resolve(self, key: Hashable, outcome: str) -> None:
-        """Report that a error is over. `what` follows the subject: "is reached again"."""
+        """Reports that an error is over. `outcome` follows the subject: "is reached again"."""
         error = self._errors.pop(key, None)
         if error is not None and error.is_logged:
             self._logger.info("%s %s, after %.0f s", error.subject, outcome, self._now_s() - error.since_s)
 
     def active_errors(self) -> list[str]:
-        """Return a sentence for each error that is worth a warning, the oldest first."""
+        """Returns a sentence for each current error of level WARNING or above, oldest first."""
         now_s = self._now_s()
         self._forget(now_s)
         return [each.describe(now_s) for each in self._errors.values() if each.level >= logging.WARNING]

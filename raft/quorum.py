@@ -2,21 +2,21 @@
 
     step(event, now) -> effects        deadline: when to call step(TimePassed()) if nothing else happens
 
-No clock, socket, file or task in here; the log is known by its outline. The six states and the moves between them are
-the table below; who asks for a move is `elections.py`, `replication.py`, `membership.py` and the poll functions here.
+It uses no clock, socket, file or task, and knows the log only by its outline. `TRANSITIONS` lists the allowed moves
+between the six states; `elections.py`, `replication.py`, `membership.py` and the poll functions here trigger them.
 
-    Unattached   the leader of the epoch is unknown        Prospective  would I win an election? (pre-vote)
-    Follower     fetches from the leader                   Candidate    asks for votes in a new epoch
-    Leader       appends, answers fetches, commits         Resigned     led this epoch, and never will again
+    Unattached   the leader of the epoch is unknown        Prospective  collects pre-votes
+    Follower     fetches from the leader                   Candidate    collects votes in a new epoch
+    Leader       appends, serves fetches, commits          Resigned     led this epoch, and never will again
 
-A voter goes round all six; an observer (not in the voter set) is only ever Unattached or Follower, unless it was
-removed a moment ago (`may_start_election`). A quorum of one takes the same way, all in its first step: Unattached or
+A voter can be in all six states. An observer (not in the voter set) is only ever Unattached or Follower, unless it was
+just removed (`may_start_election`). A quorum of one goes through the same states in its first step: Unattached or
 Resigned, Prospective, Candidate, Leader.
 
-Invariants, asserted here: the epoch never goes back; one vote an epoch; one leader an epoch; the high watermark never
-goes back; nothing below it is cut. Every change of (epoch, leader, vote) is a PersistElection ahead of all that depends
-on it.
-Counterparts in Kafka: KafkaRaftClient, QuorumState. KIP-595, KIP-630 (snapshots), KIP-853 (voters), KIP-996 (pre-vote).
+Invariants, asserted here: the epoch and the high watermark never decrease; each epoch has one vote per node and one
+leader; nothing below the high watermark is truncated. Every change of (epoch, leader, vote) emits a PersistElection
+before any effect that depends on it. Counterparts in Kafka: KafkaRaftClient, QuorumState. KIP-595, KIP-630 (snapshots),
+KIP-853 (voters), KIP-996 (pre-vote).
 """
 
 from __future__ import annotations
@@ -75,8 +75,7 @@ logger = logging.getLogger(__name__)
 
 State: TypeAlias = Unattached | Prospective | Candidate | Leader | Follower | Resigned
 
-# From each state, the states that may come next; the same state again means its data changed (a vote, endpoints, an
-# epoch).
+# The allowed state transitions. A transition to the same state changes its data (a vote, endpoints, an epoch).
 TRANSITIONS: Final[dict[type[State], frozenset[type[State]]]] = {
     Unattached: frozenset({Unattached, Prospective, Follower}),
     Prospective: frozenset({Prospective, Candidate, Unattached, Follower}),
@@ -87,9 +86,9 @@ TRANSITIONS: Final[dict[type[State], frozenset[type[State]]]] = {
 }
 
 _FIRST_BOOTSTRAP_ID: Final = -2
-EARLY_ELECTION_SLOTS: Final = 5  # so many voters may stand early, one after the other, within an election timeout
+EARLY_ELECTION_SLOTS: Final = 5  # voters that can start early elections in turn within an election timeout
 LOG_INTERVAL_MS: Final = 60_000
-EARLY_TRIES_MAX: Final = 10  # in an epoch; each refused connection counts as one
+EARLY_TRIES_MAX: Final = 10  # per epoch; each refused connection counts as one
 
 
 def _numbered(servers: Sequence[Address]) -> list[Node]:
@@ -97,8 +96,8 @@ def _numbered(servers: Sequence[Address]) -> list[Node]:
 
 
 class Quorum:
-    """One member; see the module. `membership` and `outline` describe the log at the start, and belong to this object
-    from then on."""
+    """One quorum member. `membership` and `outline` describe the log at startup, and this object takes ownership of
+    them."""
 
     def __init__(
         self,
@@ -115,15 +114,15 @@ class Quorum:
         self.committed_offset = outline.start_offset  # the highest high watermark ever known here
         self.synced_offset = outline.start_offset  # the log is durable below this
         self.truncations = 0
-        self.installing = False  # a snapshot is being frozen; until it is, there is no fetch and no election
-        self.leader_heard_ms = -INFINITY  # when a leader last answered a fetch, or this node last had a majority
+        self.installing = False  # a snapshot is being frozen; no fetch or election until then
+        self.leader_heard_ms = -INFINITY  # when a leader last served a fetch, or we last had a majority
         self.upgrade_error: ErrorCode | None = None
         self.is_closed = False
-        self.duplicate_id_epoch = 0  # the last epoch that another process with our id has led, as others say
+        self.duplicate_id_epoch = 0  # the last epoch reportedly led by another process with our id
         self.log_throttle = LogThrottle(LOG_INTERVAL_MS)
         self.election_log_throttle = LogThrottle(LOG_INTERVAL_MS)
-        """For the lines about elections. A member that waits for others goes through the same states again and again,
-        and asks for votes every second."""
+        """Throttles election messages. A member that waits for others cycles through the same states, and requests
+        votes every second."""
         self.peer_errors = peer_errors or PeerErrorLog(logger, lambda: self.now.ms / 1000)
         self.connections = RequestManager(
             self._bootstrap_nodes(), config.retry_backoff_ms, config.request_timeout_ms, random
@@ -149,7 +148,7 @@ class Quorum:
     def _static_peers(self) -> list[int]:
         return [voter_id for voter_id in self.membership.static_voters.ids if voter_id != self.config.node_id]
 
-    # ---- what others may read
+    # ---- public state
 
     @property
     def deadline_ms(self) -> float:
@@ -178,9 +177,9 @@ class Quorum:
 
     @property
     def may_start_election(self) -> bool:
-        """Whether this node may stand for election. A voter may. So may a node whose removal is not known to be
-        committed: if nobody else has the record of its removal, no other log is complete enough to win an election.
-        Kafka does not let it stand, and such a quorum never has a leader again."""
+        """Whether this node may start an election. A voter may, and so may a node whose removal is not known to be
+        committed: if only it has the record of its removal, no other log is complete enough to win. Kafka does not
+        allow this, and such a quorum never elects a leader again."""
         return self.membership.was_voter_since(self.committed_offset, self.config.replica_key)
 
     @property
@@ -197,10 +196,10 @@ class Quorum:
         address = self.state.leader_endpoints.address(listener)
         return Leadership(-1 if leader_id is None else leader_id, self.epoch, address)
 
-    # ---- life
+    # ---- lifecycle
 
     def start(self, now: Now) -> list[Effect]:
-        """Take up the state that was left on disk, and go on from there."""
+        """Resumes from the state on disk."""
         self.now = now
         self.state = self._initial_state(self._found)
         self._persist()
@@ -221,8 +220,8 @@ class Quorum:
             logger.warning("quorum-state is at epoch %d, behind the log's %d", election.epoch, self.outline.last_epoch)
             return Unattached(self.outline.last_epoch, self._election_timeout())
         if election.leader_id == config.node_id:
-            # An offset and an epoch name one record for ever. Records that were not synced before a crash may be gone,
-            # so this node must neither lead this epoch again nor vote in it.
+            # An offset and an epoch identify one record forever. Unsynced records may have been lost in a crash, so
+            # this node must neither lead this epoch again nor vote in it.
             peers = {voter_id for voter_id in self.membership.voters.ids if voter_id != config.node_id}
             return Resigned(election.epoch, config.node_id, config.endpoints, self._random_timeout(), peers)
         if election.is_voted_candidate(config.replica_key) and self.may_start_election:
@@ -273,7 +272,7 @@ class Quorum:
         return self._finish()
 
     def _finish(self) -> list[Effect]:
-        """Do everything that time and state ask for, until nothing changes any more. Returns the effects."""
+        """Polls the current state until it stops changing, and returns the effects."""
         replication.expire_pending_fetches(self)
         for _ in range(len(TRANSITIONS) + 2):
             state = self.state
@@ -307,7 +306,7 @@ class Quorum:
         self.emit(SendResponse(request_id, message))
 
     def send(self, node: Node, make: Callable[[], Message]) -> float:
-        """Send a request, unless the node is busy or has to be left alone for a while. Returns when to try again if
+        """Sends a request, unless one is in flight to the node or it is backing off. Returns when to try again if
         nothing happens before."""
         if self.connections.is_ready(node, self.now.ms):
             self.emit(SendRequest(self.connections.on_sent(node, self.now.ms), node, make()))
@@ -328,8 +327,8 @@ class Quorum:
             self.emit(PersistElection(election, version))
 
     def _drop_superseded_persist(self) -> None:
-        """Drop a PersistElection that the next one replaces, where nothing between them leaves this process. So a
-        quorum of one, which goes from candidate to leader in one step, writes the file once."""
+        """Drops a PersistElection that the next one replaces, if nothing is sent in between. So a quorum of one, which
+        goes from candidate to leader in one step, writes the file once."""
         for index in range(len(self._effects) - 1, -1, -1):
             effect = self._effects[index]
             if isinstance(effect, PersistElection):
@@ -338,7 +337,8 @@ class Quorum:
                 return
 
     def _announce(self) -> None:
-        """Tell listeners of a new epoch or a newly known leader. They learn of a resignation by the next epoch."""
+        """Notifies listeners of a new epoch or a newly known leader. They learn of a resignation from the next
+        epoch."""
         state = self.state
         if isinstance(state, Resigned):
             return
@@ -354,7 +354,7 @@ class Quorum:
     # ---- the log
 
     def append_control(self, records: Sequence[ControlRecord]) -> int:
-        """Append a control batch of the leader's own, and return the offset of its last record."""
+        """Appends a control batch as leader, and returns the offset of its last record."""
         assert isinstance(self.state, Leader)
         base_offset = self.outline.end_offset
         batch = control_batch(records, base_offset, self.epoch, self.now.wall_ms)
@@ -383,7 +383,7 @@ class Quorum:
 
     def _on_synced(self, event: LogSynced) -> None:
         if event.truncations != self.truncations:
-            return  # the sync began before the log was cut, and says nothing about what was appended since
+            return  # the sync began before a truncation, so it does not cover later appends
         assert event.end_offset <= self.outline.end_offset, (event, self.outline)
         self.synced_offset = max(self.synced_offset, event.end_offset)
         if isinstance(self.state, Leader) and self.state.on_local_sync(self.synced_offset):
@@ -438,7 +438,7 @@ class Quorum:
             self.emit(AbandonSnapshot())
 
     def _election_timeout(self) -> float:
-        """Return when to stand for election. An observer never does."""
+        """Returns when to start an election. An observer never does."""
         return self._random_timeout() if self.may_start_election else INFINITY
 
     def _random_timeout(self) -> float:
@@ -446,17 +446,16 @@ class Quorum:
         return self.now.ms + timeout_ms + self._random.randrange(0, timeout_ms)
 
     def may_start_early_election(self) -> bool:
-        """Count one more attempt to stand early in this epoch. Returns whether it is allowed."""
+        """Counts an early election attempt in this epoch, and returns whether it is allowed."""
         epoch, tries = self._early_tries
         tries = tries + 1 if epoch == self.epoch else 1
         self._early_tries = (self.epoch, tries)
         return tries <= EARLY_TRIES_MAX
 
     def early_election_at_ms(self, leader_id: int) -> float:
-        """Return when to stand for election after the leader's process has died. All voters learn of that in the same
-        moment, and two that stand at once each vote for themselves, which costs a whole election timeout. So they take
-        turns by their ids, and each has time enough to be elected before the next. A turn that leads to nothing costs
-        only a short wait."""
+        """Returns when to start an election after the leader's process has died. All voters notice that at the same
+        moment, and a split vote would cost a whole election timeout. So they take turns in id order, each with enough
+        time to win before the next one starts. An unused turn costs only a short wait."""
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)
         timeout_ms = self.config.election_timeout_ms
@@ -464,8 +463,8 @@ class Quorum:
         return self.now.ms + wait_ms + self._random.randrange(0, max(1, timeout_ms // 20))
 
     def maybe_transition(self, leader_id: int | None, epoch: int, endpoints: Endpoints) -> bool:
-        """Follow a newer epoch, or a leader that was not known yet. Returns False if this contradicts what is known,
-        and so is not to be believed."""
+        """Adopts a newer epoch, or a newly discovered leader. Returns False, and changes nothing, if this contradicts
+        the known leader."""
         if epoch < self.epoch:
             return True
         if not self._is_consistent(leader_id, epoch):
@@ -486,8 +485,8 @@ class Quorum:
         return epoch != self.epoch or leader_id is None or self.leader_id in (None, leader_id)
 
     def _voted_key_in(self, epoch: int) -> ReplicaKey | None:
-        """Return whom this node voted for in the epoch. A vote outlives every change of state within its epoch, because
-        there is no second one."""
+        """Returns this node's vote in the epoch. A vote survives all state transitions within its epoch, because a node
+        votes only once."""
         return self.state.voted_key if epoch == self.state.epoch else None
 
     def transition_to_unattached(self, epoch: int, leader_id: int | None = None) -> None:
@@ -506,7 +505,7 @@ class Quorum:
         self.connections.reset_all()
 
     def transition_to_follower(self, epoch: int, leader_id: int, endpoints: Endpoints) -> None:
-        """Follow a leader at known endpoints. In the same epoch this happens again only to learn more endpoints."""
+        """Follows a leader at known endpoints. Within an epoch, this is repeated only to add endpoints."""
         old = self.state
         assert leader_id != self.config.node_id and len(endpoints) > 0, (leader_id, endpoints)
         assert epoch > old.epoch or old.leader_id in (None, leader_id), (old, epoch, leader_id)
@@ -548,7 +547,7 @@ class Quorum:
             self.connections.reset_all()
 
     def advance_nominee(self, nominee: Nominee) -> None:
-        """Move on if the votes are enough, after one more was granted."""
+        """Moves to the next state if the vote just granted completes a majority."""
         if isinstance(nominee, Candidate):
             self._maybe_become_leader(nominee)
         elif nominee.election.is_granted:
@@ -561,7 +560,7 @@ class Quorum:
         return False
 
     def _transition_to_leader(self, candidate: Candidate) -> None:
-        """Lead, and begin the epoch with a record of it. Without that record nothing could be committed."""
+        """Becomes leader, and appends the epoch's first record. Without that record nothing could be committed."""
         assert self.may_start_election
         config = self.config
         voters = self.membership.voters
@@ -591,8 +590,7 @@ class Quorum:
         self.connections.reset_all()
 
     def add_vote(self, voted_key: ReplicaKey) -> None:
-        """Grant a candidate our one vote of this epoch. It has as good a chance as we have, so we give it the time to
-        win."""
+        """Grants a candidate our vote for this epoch, and resets the election timer to give it time to win."""
         old = self.state
         assert isinstance(old, Unattached | Prospective) and old.voted_key is None and old.leader_id is None, old
         assert voted_key.id != self.config.node_id
@@ -616,7 +614,7 @@ class Quorum:
     # ---- time
 
     def _poll(self) -> float:
-        """Do what the state asks for now, and return when to look again. After a transition that is at once."""
+        """Runs the current state's due actions, and returns when to poll again; immediately after a transition."""
         if self.installing:
             return INFINITY
         match self.state:
@@ -669,8 +667,8 @@ class Quorum:
         if self._shutdown_at_ms is not None:
             return min(self._shutdown_at_ms, retry_at_ms)
         if self.now.ms >= state.election_at_ms:
-            # The others had their time to take over. The new epoch keeps everyone from following us, or fetching from
-            # us, in the old one.
+            # The others have had time to take over. The new epoch stops them from following us, or fetching from us, in
+            # the old one.
             self.transition_to_unattached(state.epoch + 1)
             return self.now.ms
         return min(state.election_at_ms, retry_at_ms)

@@ -1,8 +1,8 @@
-"""The quorum-state file: the epoch, its leader and whom this node voted for. What Raft must never forget.
+"""The quorum-state file, Raft's persistent state: the epoch, its leader and this node's vote.
 
-Version 0 while kraft.version is 0, and then 1, byte for byte as Kafka writes it (`protocol/quorum_state.py`). It is
-replaced atomically and durably, so a crash leaves the old or the new one. Counterparts in Kafka: ElectionState,
-FileQuorumStateStore.
+The file has version 0 under kraft.version 0, and then version 1, byte for byte as Kafka writes it
+(`protocol/quorum_state.py`). It is replaced atomically and durably, so a crash leaves the old or the new one.
+Counterparts in Kafka: ElectionState, FileQuorumStateStore.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ HIGHEST_SUPPORTED_VERSION = 1
 
 
 class QuorumStateError(Exception):
-    """The file cannot be used. Starting without it could mean to vote twice in an epoch."""
+    """The file is unusable. Starting without it could lead to voting twice in an epoch."""
 
 
 class ElectionState(msgspec.Struct, frozen=True):
-    """The epoch, its leader and our vote. `voter_ids` is for version 0 of the file alone, which names them."""
+    """The epoch, its leader and our vote. Only version 0 of the file has `voter_ids`."""
 
     epoch: int
     leader_id: int | None = None
@@ -52,7 +52,7 @@ def encode(state: ElectionState, version: int) -> bytes:
 
 
 def decode(content: bytes) -> ElectionState:
-    """Read the content of the file. Raises QuorumStateError where Kafka refuses to start."""
+    """Parses the file's content. Raises QuorumStateError in the cases in which Kafka refuses to start."""
     try:
         data, _ = decode_quorum_state(content)
     except DecodeError as error:
@@ -66,7 +66,7 @@ def decode(content: bytes) -> ElectionState:
 
 
 class Files(Protocol):
-    """What the store needs of the disk; `write_atomically` returns once the new content is durable."""
+    """The file operations that the store needs. `write_atomically` returns once the new content is durable."""
 
     def exists(self, path: str) -> bool: ...
     def read_bytes(self, path: str) -> bytes: ...
@@ -81,7 +81,7 @@ class QuorumStateFile:
         self._path = path
 
     def read(self) -> ElectionState | None:
-        """Read the file. Returns None if there is none, because this node never took part."""
+        """Reads the file. Returns None if there is none, because this node never took part."""
         if not self._files.exists(self._path):
             return None
         try:

@@ -1,10 +1,10 @@
 """The records of a metadata log: batches of metadata records, and the control batches that Raft itself writes.
 
-    LEADER_CHANGE    opens an epoch: who leads, the voters, and those who voted for the leader (KIP-595)
+    LEADER_CHANGE    opens an epoch: the leader, the voters, and the granting voters (KIP-595)
     KRAFT_VERSION    the level of kraft.version from here on } both are written at the first start after formatting, and
     KRAFT_VOTERS     the voters from here on (KIP-853)       } whenever they change
     SNAPSHOT_HEADER  opens a snapshot: the timestamp of the last record that it contains (KIP-630)
-    SNAPSHOT_FOOTER  closes a snapshot, which is not whole without it
+    SNAPSHOT_FOOTER  closes a snapshot, which is incomplete without it
 
 A control batch carries nothing else. Offsets and leader epoch are in place already; nothing is compressed, as in Kafka.
 Counterparts in Kafka: ControlRecord, BatchAccumulator, BatchBuilder, RecordsIterator, VoterSet.toVotersRecord.
@@ -63,11 +63,11 @@ class ControlRecord(msgspec.Struct, frozen=True):
         return self.message.kraft_version if isinstance(self.message, KRaftVersionRecord) else None
 
 
-# ---- what the leader writes
+# ---- writing
 
 
 def leader_change_records(leader: Leader, membership: Membership) -> list[ControlRecord]:
-    """Return the records that open the leader's epoch. Under kraft.version 1 these include the voters if they are not
+    """Returns the records that open the leader's epoch. Under kraft.version 1 these include the voters if they are not
     in the log yet, or if the leader's own entry is out of date."""
     records = [
         ControlRecord(
@@ -137,8 +137,8 @@ class BatchTooLargeError(Exception):
 
 
 class DataBatch:
-    """Metadata records that become one batch, so that all of them are written or none. Where they stand in the log is
-    said in the end, so that they can be added little by little."""
+    """Builds one batch of metadata records, which is written atomically. Its offset is given last, so that records can
+    be added incrementally."""
 
     __slots__ = ("_builder", "_max_size_bytes", "records")
 
@@ -153,7 +153,7 @@ class DataBatch:
             self.add(record)
 
     def add(self, record: tuple[Message, int]) -> None:
-        """Add a record. Raises BatchTooLarge."""
+        """Adds a record. Raises BatchTooLarge."""
         self.records.append(record)
         self._builder.append(0, None, encode_metadata_record(*record))
         if self._builder.size > self._max_size_bytes:
@@ -162,7 +162,7 @@ class DataBatch:
             )
 
     def build(self, base_offset: int, epoch: int, timestamp: int) -> bytes:
-        """Return the batch as it stands in the log. All its records have the same timestamp."""
+        """Returns the encoded batch. All its records have the same timestamp."""
         builder = self._builder
         builder.base_offset, builder.last_offset = base_offset, base_offset + len(self.records) - 1
         builder.base_timestamp = builder.max_timestamp = timestamp
@@ -177,7 +177,7 @@ def data_batch(
     timestamp: int,
     max_size_bytes: int = MAX_BATCH_SIZE_BYTES,
 ) -> bytes:
-    """Build one batch of (message, version) pairs."""
+    """Builds one batch of (message, version) pairs."""
     return DataBatch(records, max_size_bytes=max_size_bytes).build(base_offset, epoch, timestamp)
 
 
@@ -211,9 +211,9 @@ def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
 
 
 def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) -> list[RecordBatch]:
-    """Return the batches that a leader of `epoch` sent and that continue a log ending at `next_offset` in `last_epoch`.
-    They are whole, intact, in order, and of no later epoch. The rest, from the first batch that is not, is left to be
-    fetched again."""
+    """Returns the batches from a leader of `epoch` that continue a log ending at `next_offset` in `last_epoch`. They
+    are complete, intact, in order, and of no later epoch. Everything from the first invalid batch on is fetched again.
+    """
     batches: list[RecordBatch] = []
     try:
         for batch in iter_batches(memoryview(as_buffer(records)), partial_tail=True):
@@ -228,7 +228,7 @@ def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) ->
 
 
 def as_buffer(records: Any) -> Buffer:
-    """Return the value of a records field as one buffer. It may be absent, one buffer, or pieces of one."""
+    """Returns the value of a records field as one buffer. It may be absent, one buffer, or pieces of one."""
     if records is None:
         return b""
     if isinstance(records, bytes | bytearray | memoryview):

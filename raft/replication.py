@@ -1,10 +1,9 @@
-"""Fetch and FetchSnapshot on the metadata log: what the leader answers, and how a follower or observer uses it to catch
-up.
+"""Fetch and FetchSnapshot on the metadata log, at the leader and at followers and observers.
 
-A Fetch carries where the follower's log ends, durably, and in which epoch. The leader answers with records, with the
-point where the histories part (the follower cuts there and fetches again), or with the snapshot to take instead. A
-fetch that finds nothing new stays pending until records or a higher high watermark come, or its wait is over.
-Counterparts in Kafka: the Fetch and FetchSnapshot handlers of KafkaRaftClient, its fetchPurgatory, pollFollower.
+A Fetch carries the follower's durable end offset and last epoch. The leader responds with records, with the point of
+divergence (the follower truncates there and fetches again), or with a snapshot to fetch instead. A fetch that finds
+nothing new stays pending until there are records, the high watermark advances, or it times out. Counterparts in Kafka:
+the Fetch and FetchSnapshot handlers of KafkaRaftClient, its fetchPurgatory, pollFollower.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""Records that come so soon after an answer which held everything have been written since that answer."""
+"""Records that arrive this soon after a response that had caught us up count as just written."""
 
 
 class PendingFetch(msgspec.Struct, frozen=True):
@@ -119,8 +118,7 @@ def _respond_fetch_error(quorum: Quorum, event: RequestArrived, error: ErrorCode
 def _validate_position(quorum: Quorum, partition: FetchRequest.FetchPartition) -> Validation:
     latest = quorum.outline.latest_snapshot
     if partition.fetch_offset == 0 and latest is not None and latest != BOOTSTRAP_SNAPSHOT_ID:
-        # A replica that has nothing yet gets everything sooner by a snapshot. The bootstrap snapshot is for its own
-        # node only.
+        # An empty replica catches up faster from a snapshot. The bootstrap snapshot is never replicated.
         return Validation(ValidationKind.SNAPSHOT, latest)
     return quorum.outline.validate(partition.fetch_offset, partition.last_fetched_epoch)
 
@@ -139,8 +137,7 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
 
 
 def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
-    """Answer the fetch if there is anything to say, or if this is the last chance. Returns False if it was not
-    answered."""
+    """Responds to the fetch if there is anything new, or if this is the last chance. Returns whether it responded."""
     partition = request.topics[0].partitions[0]
     leader = quorum.state
     assert isinstance(leader, Leader)
@@ -151,15 +148,15 @@ def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchReq
         high_watermark=leader.high_watermark,
         log_start_offset=quorum.outline.start_offset,
     )
-    answer = response.responses[0].partitions[0]
+    result = response.responses[0].partitions[0]
     validation = _validate_position(quorum, partition)
     match validation.kind:
         case ValidationKind.DIVERGING:
             at = validation.at
-            answer.diverging_epoch = FetchResponse.EpochEndOffset(epoch=at.epoch, end_offset=at.offset)
+            result.diverging_epoch = FetchResponse.EpochEndOffset(epoch=at.epoch, end_offset=at.offset)
         case ValidationKind.SNAPSHOT:
             at = validation.at
-            answer.snapshot_id = FetchResponse.SnapshotId(end_offset=at.offset, epoch=at.epoch)
+            result.snapshot_id = FetchResponse.SnapshotId(end_offset=at.offset, epoch=at.epoch)
         case ValidationKind.VALID:
             start_offset, end_offset = partition.fetch_offset, quorum.outline.end_offset
             if start_offset < end_offset:
@@ -169,15 +166,14 @@ def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchReq
                     )
                 )
                 return True
-            if not is_final and partition.high_watermark >= answer.high_watermark:
+            if not is_final and partition.high_watermark >= result.high_watermark:
                 return False
     quorum.respond(event.request_id, response)
     return True
 
 
 def complete_pending_fetches(quorum: Quorum, high_watermark_rose: bool = False) -> None:
-    """Answer the fetches that wait, because there are new records or a new high watermark. All of them hear of a new
-    high watermark."""
+    """Completes pending fetches after an append. A new high watermark completes all of them."""
     for request_id, pending in list(quorum.pending_fetches.items()):
         if _try_complete_fetch(quorum, pending.event, pending.request, is_final=high_watermark_rose):
             del quorum.pending_fetches[request_id]
@@ -191,8 +187,7 @@ def expire_pending_fetches(quorum: Quorum) -> None:
 
 
 def fail_pending_fetches(quorum: Quorum) -> None:
-    """Tell the replicas whose fetches wait that this node no longer leads, so that they look for the next leader at
-    once."""
+    """Fails the pending fetches when this node stops leading, so that replicas look for the next leader at once."""
     pending_fetches = list(quorum.pending_fetches.values())
     quorum.pending_fetches.clear()
     for pending in pending_fetches:
@@ -213,7 +208,7 @@ def poll_follower(quorum: Quorum, follower: Follower) -> float:
 
 
 def _fetch(quorum: Quorum, follower: Follower) -> float:
-    """Fetch from the leader or, while it fails or is silent, from a bootstrap server, to learn of a new leader."""
+    """Fetches from the leader or, while it fails or is silent, from a bootstrap server, to discover a new leader."""
     address = follower.leader_endpoints.address(quorum.config.listener_name)
     if address is None:
         disagreements.on_missing_address(quorum, follower.leader_id, follower.leader_endpoints)
@@ -241,7 +236,7 @@ def fetch_from_bootstrap(quorum: Quorum) -> float:
 
 
 def _send_fetch(quorum: Quorum, node: Node) -> float:
-    """Send a fetch. Its offset tells the leader what is durable here, so it waits until what was appended is synced."""
+    """Sends a fetch. The leader treats its offset as durable, so it first waits for all appends to be synced."""
     if quorum.must_sync_before_fetch and quorum.synced_offset < quorum.outline.end_offset:
         return INFINITY
     config = quorum.config
@@ -284,10 +279,10 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handle an answer that says that this node leads, which it does not know of. The others may mean a process that is
-    gone, such as this node before it lost its disk, because they have not elected another leader yet. Only the leader's
-    own answer is proof. It alone answers a fetch in its epoch, which all others refuse, so this node names that epoch
-    from now on. Kafka's node ends in either case."""
+    """Handles a response that names this node as leader although it is not. The others may mean a dead process, such as
+    this node before it lost its disk, if they have not elected a new leader yet. Only a response from the leader itself
+    proves a duplicate id. Only the leader serves a fetch in its epoch, so this node fetches with that epoch from now
+    on. Kafka's node exits in either case."""
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
         raise DuplicateNodeIdError(
@@ -337,8 +332,8 @@ def _on_successful_fetch(quorum: Quorum, follower: Follower) -> None:
 
 
 def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh: bool) -> bool:
-    """Append the records that continue the log. Returns False if there were records and none could be taken, because
-    the next answer may well be the same. `is_fresh` says that they were written since the last answer."""
+    """Appends the records that continue the log. Returns False if there were records but none was valid, because the
+    next response is likely to be the same. `is_fresh` means that they were written since the last response."""
     outline = quorum.outline
     batches = valid_prefix(partition.records, outline.end_offset, quorum.epoch, outline.last_epoch)
     if not batches:
@@ -423,8 +418,8 @@ def _serve_snapshot(
 
 
 def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> bool:
-    """Begin to fetch a snapshot. Returns False if there is nothing to fetch, because the next answer may well be the
-    same."""
+    """Starts to fetch a snapshot. Returns False if there is nothing to fetch, because the next response is likely to be
+    the same."""
     if snapshot_id in quorum.outline.snapshots:
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
             logger.info("the leader names snapshot %s, which is here already", snapshot_id)
@@ -503,9 +498,9 @@ def _abandon(quorum: Quorum, follower: Follower) -> None:
 
 
 def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> None:
-    """Put the snapshot, all of which is here, in the place of the log. From the next effect on the log is empty and
-    begins where the snapshot ends. Who votes is known again when the snapshot's control records were read, so until
-    then this node neither fetches nor stands for election."""
+    """Replaces the log with the fully fetched snapshot. From the next effect on, the log is empty and starts at the
+    snapshot's end. The voters are unknown until the snapshot's control records have been read, so until then this node
+    neither fetches nor starts an election."""
     follower.fetching_snapshot = None
     outline = quorum.outline
     assert (snapshot_id.epoch, snapshot_id.offset) > (outline.last_epoch, outline.end_offset), (snapshot_id, outline)

@@ -1,8 +1,7 @@
-"""Builds and checks the messages of KRaft: every one names exactly one partition, `__cluster_metadata`-0.
+"""Builds and validates KRaft messages. Each names exactly one partition, `__cluster_metadata`-0.
 
-Requests are built at their newest version; who sends them at an older one drops what that version cannot carry.
-Responses carry the leader's endpoint (KIP-853) only where the version of the request has it.
-Counterpart in Kafka: RaftUtil.
+Requests are built at their newest version; the transport drops the fields that an older version lacks. Responses carry
+the leader's endpoint (KIP-853) only if the request's version has it. Counterpart in Kafka: RaftUtil.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ E = TypeVar("E")
 
 
 class Leadership(NamedTuple):
-    """What a response says of the leader: its id or -1, the epoch, and its address on the listener that was asked."""
+    """The leader as a response reports it: its id or -1, the epoch, and its address on the request's listener."""
 
     leader_id: int
     epoch: int
@@ -46,7 +45,7 @@ class Leadership(NamedTuple):
 
 
 def endpoints_of(listeners: Iterable[object]) -> Endpoints:
-    """Read the endpoints from the (name, host, port) structs of any message."""
+    """Reads the endpoints from the (name, host, port) structs of any message."""
     return Endpoints({item.name: Address(item.host, item.port) for item in listeners})  # type: ignore[attr-defined]
 
 
@@ -55,7 +54,7 @@ def listeners_of(make: Callable[..., E], endpoints: Endpoints) -> list[E]:
 
 
 def responded_endpoints(listener: str, leader_id: int, node_endpoints: Iterable[object]) -> Endpoints:
-    """Return the leader's endpoints, from the node endpoints of a response that came over `listener`."""
+    """Returns the leader's endpoints, from the node endpoints of a response that came over `listener`."""
     for node in node_endpoints:
         if node.node_id == leader_id:  # type: ignore[attr-defined]
             return Endpoints({listener: Address(node.host, node.port)})  # type: ignore[attr-defined]
@@ -163,7 +162,7 @@ def end_quorum_epoch_response(error: ErrorCode, leadership: Leadership, version:
 
 
 def preferred_candidates(partition: EndQuorumEpochRequest.PartitionData) -> list[ReplicaKey]:
-    """Return the candidates in order of preference. Version 0 knows only their ids."""
+    """Returns the candidates in order of preference. Version 0 knows only their ids."""
     if partition.preferred_candidates:
         return [
             ReplicaKey.of(info.candidate_id, info.candidate_directory_id) for info in partition.preferred_candidates
@@ -334,7 +333,7 @@ def _message(error: ErrorCode, message: str | None) -> str | None:
 
 
 def describe_quorum_error(error: ErrorCode, request: DescribeQuorumRequest | None = None) -> DescribeQuorumResponse:
-    """The error for each partition asked for, or for the one there is."""
+    """Returns the error for each requested partition, or for the metadata partition."""
     asked = [(TOPIC, [PARTITION])]
     if request is not None:
         asked = [(t.topic_name, [p.partition_index for p in t.partitions]) for t in request.topics]
@@ -361,8 +360,7 @@ def supported_kraft_versions(response: ApiVersionsResponse) -> tuple[int, int] |
 
 
 def names_metadata_partition(message: Message) -> bool:
-    """Whether a Vote, BeginQuorumEpoch, EndQuorumEpoch or DescribeQuorum message is about the one partition there
-    is."""
+    """Whether a Vote, BeginQuorumEpoch, EndQuorumEpoch or DescribeQuorum message is about the metadata partition."""
     topics = getattr(message, "topics", [])
     if len(topics) != 1 or topics[0].topic_name != TOPIC:
         return False
@@ -371,7 +369,7 @@ def names_metadata_partition(message: Message) -> bool:
 
 
 def error_code(code: int) -> ErrorCode:
-    """A peer may be newer and know more of them."""
+    """Tolerates unknown error codes, since a peer may be newer."""
     try:
         return ErrorCode(code)
     except ValueError:

@@ -1,12 +1,12 @@
 """Snapshots of the metadata: file names, the writer that a state machine fills, and reading them back.
 
     OFFSET-EPOCH.checkpoint        20 and 10 digits; OFFSET is that of the first record after the snapshot
-    OFFSET-EPOCH.checkpoint.part   being written (Kafka puts a random infix before the suffix); worthless after a crash
+    OFFSET-EPOCH.checkpoint.part   being written (Kafka puts a random infix before the suffix); discarded after a crash
     OFFSET-EPOCH.checkpoint.deleted
 
 A snapshot is a log of its own, with offsets from 0 and the epoch of its name: a control batch with SNAPSHOT_HEADER and,
 from kraft.version 1 on, KRAFT_VERSION and KRAFT_VOTERS; batches of metadata records; a control batch with
-SNAPSHOT_FOOTER. Nothing in it is older than the high watermark, so all of it is committed. The one exception is 0-0,
+SNAPSHOT_FOOTER. It covers only records below the high watermark, so all of it is committed. The one exception is 0-0,
 the bootstrap snapshot, which formatting writes. Its records count only once a controller has appended them to the log.
 Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader (KIP-630, KIP-853).
 """
@@ -57,7 +57,7 @@ def file_name(snapshot_id: OffsetAndEpoch, suffix: str = SUFFIX) -> str:
 
 
 def parse_file_name(name: str) -> SnapshotName | None:
-    """Read the file name of a snapshot. Returns None for any other name."""
+    """Reads the file name of a snapshot. Returns None for any other name."""
     suffix = next((suffix for suffix in (PARTIAL_SUFFIX, DELETED_SUFFIX, SUFFIX) if name.endswith(suffix)), None)
     offset, dash, rest = name[:_OFFSET_DIGITS], name[_OFFSET_DIGITS : _OFFSET_DIGITS + 1], name[_OFFSET_DIGITS + 1 :]
     epoch = rest[:_EPOCH_DIGITS]
@@ -128,8 +128,8 @@ class SnapshotWriter:
 
 
 class MetadataSnapshotWriter:
-    """A snapshot that the local state machine writes. It calls `append` as often as it needs, then `freeze`; or `close`
-    to give the snapshot up."""
+    """A snapshot that the local state machine writes: it calls `append` any number of times and then `freeze`, or
+    `close` to discard it."""
 
     def __init__(
         self, raw: RawSnapshotWriter, writer: SnapshotWriter, freeze: Callable[[RawSnapshotWriter], Awaitable[None]]
@@ -151,7 +151,7 @@ class MetadataSnapshotWriter:
         self._writer.append(records)
 
     async def freeze(self) -> None:
-        """Make the snapshot durable and visible. From then on, starts and new members begin with it."""
+        """Makes the snapshot durable and visible. From then on, restarts and new members load it."""
         self._writer.finish()
         await self._freeze(self._raw)
         self._is_frozen = True
@@ -165,11 +165,11 @@ class MetadataSnapshotWriter:
 
 
 class SnapshotError(Exception):
-    """A snapshot is not whole or not intact. It holds committed records, so this node cannot go on without it."""
+    """A snapshot is incomplete or corrupt. It holds committed records, so this node cannot continue without it."""
 
 
 def read_all(raw: RawSnapshotReader) -> bytes:
-    """Read the whole snapshot. This waits for the disk."""
+    """Reads the whole snapshot. This waits for the disk."""
     parts: list[bytes] = []
     position = 0
     while position < raw.size:
@@ -182,7 +182,7 @@ def read_all(raw: RawSnapshotReader) -> bytes:
 
 
 def intact_batches(snapshot_id: OffsetAndEpoch, content: Buffer) -> Iterator[RecordBatch]:
-    """Yield all the batches in order. Raises SnapshotError where one is damaged."""
+    """Yields all the batches in order. Raises SnapshotError where one is damaged."""
     try:
         for batch in iter_batches(memoryview(content)):
             if not batch.is_valid_crc():
@@ -193,7 +193,7 @@ def intact_batches(snapshot_id: OffsetAndEpoch, content: Buffer) -> Iterator[Rec
 
 
 def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[ControlRecord]:
-    """Return the records of all control batches, the header first."""
+    """Returns the records of all control batches, the header first."""
     records: list[ControlRecord] = []
     for batch in intact_batches(snapshot_id, content):
         if batch.is_control:
@@ -204,7 +204,7 @@ def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[C
 
 
 def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
-    """Read the timestamp from the header alone. This waits for the disk."""
+    """Reads the timestamp from the header alone. This waits for the disk."""
     head = raw.read(0, READ_SIZE_BYTES)
     try:
         batch = next(iter_batches(memoryview(head), partial_tail=True))
@@ -229,8 +229,7 @@ def _header(snapshot_id: OffsetAndEpoch, records: Sequence[ControlRecord]) -> Sn
 
 
 class LoadedSnapshot:
-    """A snapshot in memory, for a listener to replay in its own time: each of `batches` is decoded when it is asked
-    for."""
+    """A snapshot in memory, which a listener replays at its own pace: `batches` decodes lazily."""
 
     def __init__(self, snapshot_id: OffsetAndEpoch, content: Buffer) -> None:
         self.snapshot_id = snapshot_id

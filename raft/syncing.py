@@ -1,10 +1,10 @@
-"""When the metadata log is synced: one sync at a time, which covers all that was appended before it began.
+"""Group commit for the metadata log: one fsync runs at a time, and covers everything appended before it began.
 
-A sync begins at once if none is running, else when the running one ends. Appends that come meanwhile share the next
-sync, so a busy leader groups them by itself and an idle one answers after a single sync. Kafka waits
-`append.linger.ms` (25) for company instead. Only a linger set above 0 here makes an append wait for others before its
-sync starts. Records that nobody waits for do not hurry a sync: they share the next one, or get one after some seconds.
-Counterpart in Kafka: BatchAccumulator.
+A sync starts immediately if none is running, and otherwise when the running one ends. Appends that arrive meanwhile
+share the next sync, so a busy leader batches them naturally, and an idle one responds after a single sync. Kafka
+instead waits `append.linger.ms` (25) for more appends; here that happens only if the key is set above 0. Records that
+no request waits for do not trigger a sync: they share the next one, or get one after a few seconds. Counterpart in
+Kafka: BatchAccumulator.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raft.log import ReplicatedLog
 T = TypeVar("T")
 
 IDLE_SYNC_S = 5.0
-"""How long records that nobody waits for may themselves wait for a sync that others need."""
+"""How long records that no request waits for may stay unsynced."""
 
 
 class Executor(Protocol):
@@ -38,11 +38,11 @@ class LogSyncer:
         on_synced: Callable[[LogSynced], int],
         on_fault: Callable[[BaseException], None],
     ) -> None:
-        """`on_synced` tells the quorum of a sync and returns the offset below which the log is durable."""
+        """`on_synced` reports a sync to the quorum, and returns the offset below which the log is durable."""
         self.truncations = 0
-        """How often the log was cut. A sync that began before a cut says nothing about what was appended since."""
+        """The number of truncations. A sync that began before a truncation does not cover later appends."""
         self.awaited_offset = 0
-        """Where the last batch ends that somebody waits for."""
+        """The end offset of the last batch that a request waits for."""
         self._log = replicated_log
         self._disk = disk
         self._linger_ms = linger_ms
@@ -56,21 +56,21 @@ class LogSyncer:
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
     def stop(self) -> None:
-        """Begin no further sync. One that is running ends by itself, and nobody is told."""
+        """Starts no further syncs. A running sync finishes, but is not reported."""
         self._is_stopped = True
         for handle in (self._linger, self._idle_sync):
             if handle is not None:
                 handle.cancel()
 
     def request(self, synced_offset: int) -> None:
-        """Sync what was appended: without delay if anybody waits for a part of it, else within some seconds."""
+        """Schedules a sync: immediately if a request waits for unsynced records, otherwise within a few seconds."""
         if self.awaited_offset > synced_offset:
             self._request_now()
         elif self._idle_sync is None:
             self._idle_sync = asyncio.get_running_loop().call_later(IDLE_SYNC_S, self._request_now)
 
     async def wait_for(self, offset: int) -> None:
-        """Return once the log, which is not durable up to the offset yet, is."""
+        """Waits until the log is durable up to the offset, which it must not be yet."""
         synced: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters.append((offset, synced))
         self._request_now()
@@ -84,7 +84,7 @@ class LogSyncer:
         if self._linger_ms > 0:
             self._linger = loop.call_later(self._linger_ms / 1000, self._begin)
         else:
-            self._linger = loop.call_soon(self._begin)  # once this turn of the loop has appended everything
+            self._linger = loop.call_soon(self._begin)  # after all appends of this loop iteration
 
     def _begin(self) -> None:
         self._linger = None
@@ -115,7 +115,7 @@ class LogSyncer:
 
 
 def _release(waiter: tuple[int, asyncio.Future[None]], synced_offset: int) -> bool:
-    """Let the waiter go on if its offset is reached. Returns whether it has gone."""
+    """Wakes the waiter if its offset is durable. Returns whether it is done."""
     offset, synced = waiter
     if synced_offset >= offset and not synced.done():
         synced.set_result(None)

@@ -1,7 +1,7 @@
-"""The next change of voters in a quorum that chooses them itself: one voter for up to two nodes, else three.
+"""Chooses the next voter change in a self-managing quorum: one voter for up to two nodes, otherwise three.
 
-Only the leader decides, one change at a time, so two nodes never take the same seat. Pure. Apache Kafka has no
-counterpart: its `controller.quorum.auto.join.enable` gives every controller a vote.
+Only the leader decides, one change at a time, so two nodes never fill the same vacancy. Pure. Apache Kafka has no
+counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from raft.voters import ReplicaKey
 
 TARGET_VOTERS: Final = 3
 REPLACE_AFTER_MS: Final = 60_000
-"""A voter that is silent for so long gives its seat to an observer."""
+"""A voter that is silent for this long is replaced by an observer."""
 SILENT_AFTER_MS: Final = 2_000
 
 
@@ -23,7 +23,8 @@ class VoterChange(NamedTuple):
 
 
 def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> VoterChange | None:
-    """`voters` has the silence of each voter in milliseconds. `ready` are the observers that could vote from now on."""
+    """`voters` maps each voter to the milliseconds since it was last heard. `ready` are the observers that could become
+    voters."""
     ids = {key.id for key in voters}
     silent = sorted(key for key, silence_ms in voters.items() if silence_ms > SILENT_AFTER_MS)
     if len(voters) < TARGET_VOTERS:

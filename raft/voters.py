@@ -1,10 +1,10 @@
-"""Who votes: replica keys, endpoints, voter sets, and how the set changed along the log.
+"""Replica keys, endpoints, voter sets, and the history of the voter set along the log.
 
-Owns the values only; who may change the set, and when, is `membership.py`. A voter set counts from the moment its
-record is appended, committed or not (Raft's single-server change), so the history is kept to the log's end and cut with
-it.
-Counterparts in Kafka: ReplicaKey, Endpoints, VoterSet, VoterSetHistory, KRaftControlRecordStateMachine (KIP-595,
-KIP-853)."""
+This module has only the values; `membership.py` decides about changes. A voter set takes effect when its record is
+appended, committed or not (Raft's single-server change), so the history extends to the log end and is truncated with
+the log. Counterparts in Kafka: ReplicaKey, Endpoints, VoterSet, VoterSetHistory, KRaftControlRecordStateMachine
+(KIP-595, KIP-853).
+"""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class ReplicaKey(NamedTuple):
 
     @classmethod
     def of(cls, replica_id: int, directory_id: Uuid) -> ReplicaKey:
-        """Make a key of what the wire has, where the zero id means an unknown directory."""
+        """Creates a key from wire values, where the zero id means an unknown directory."""
         return cls(replica_id, None if directory_id == ZERO_UUID else directory_id)
 
     @property
@@ -141,7 +141,7 @@ class VoterSet:
         return NO_ENDPOINTS if node is None else node.listeners
 
     def node(self, voter_id: int, listener: str) -> Node | None:
-        """Return where to reach the voter on `listener`; None if that is not known."""
+        """Returns where to reach the voter on `listener`; None if that is not known."""
         address = self.listeners(voter_id).address(listener)
         return None if address is None else Node(voter_id, address.host, address.port)
 
@@ -153,7 +153,7 @@ class VoterSet:
         return None if node.key.id in self._nodes else VoterSet([*self, node])
 
     def remove(self, key: ReplicaKey) -> VoterSet | None:
-        """Return the set without the voter of exactly this key; None if there is none, or if it is the last."""
+        """Returns the set without the voter of exactly this key; None if there is none, or if it is the last."""
         node = self._nodes.get(key.id)
         if node is None or node.key != key or len(self._nodes) == 1:
             return None
@@ -181,7 +181,7 @@ NO_VOTERS = VoterSet()
 
 
 class LogHistory(Generic[T]):
-    """Values by the offset that set them, ascending; cut at either end with the log."""
+    """Values by the offset that set them, in ascending order; truncated at either end with the log."""
 
     __slots__ = ("_offsets", "_values")
 
@@ -207,16 +207,16 @@ class LogHistory(Generic[T]):
         return self._values[index - 1] if index else None
 
     def since(self, offset: int) -> list[T]:
-        """Return the value that was in force at `offset`, and all that were set after it."""
+        """Returns the value that was in force at `offset`, and all that were set after it."""
         return self._values[max(0, bisect_right(self._offsets, offset) - 1) :]
 
     def truncate_new(self, end_offset: int) -> None:
-        """Forget what was set at or after `end_offset`."""
+        """Drops the values set at or after `end_offset`."""
         index = bisect_left(self._offsets, end_offset)
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Forget all but the newest of the values set before `start_offset`, because the log may yet be cut back to
+        """Drops all but the newest of the values set before `start_offset`, because the log may still be truncated to
         there."""
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]
@@ -227,7 +227,7 @@ class LogHistory(Generic[T]):
 
 
 class Membership:
-    """The voters and kraft.version along the log, to its end. The static voters of the configuration serve while the
+    """The history of the voters and kraft.version up to the log end. The configuration's static voters apply while the
     log names none."""
 
     __slots__ = ("_versions", "_voters", "static_voters")
@@ -265,8 +265,8 @@ class Membership:
         return self._voters.at_or_before(offset)
 
     def was_voter_since(self, committed_offset: int, key: ReplicaKey) -> bool:
-        """Whether any set has this voter that may be in force, given only that everything before `committed_offset` is
-        committed."""
+        """Whether the voter is in any set that may be in effect, given only that everything before `committed_offset`
+        is committed."""
         return any(voters.is_voter(key) for voters in self._voters.since(committed_offset - 1) or [self.static_voters])
 
     def kraft_version_at(self, offset: int) -> int:
