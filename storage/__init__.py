@@ -1,24 +1,24 @@
 """One partition's log and its files, in Apache Kafka's own format.
 
-    log.py        the owner's view of a log; readable_log.py is the part that only looks
-    segment.py    one segment with its indexes
-    loading.py    finds a log's files at the start; recovery.py repairs them after an unclean stop
-    directory.py  a log directory with its checkpoints, and all log directories of a node
+    log.py         appends, truncation and offsets; readable_log.py is the read-only part
+    segment.py     one segment with its indexes
+    log_loader.py  finds a log's files at the start; recovery.py repairs them after an unclean stop
+    directory.py   a log directory with its checkpoints, and all log directories of a node
 
 The owner passes time and settings (`LogConfig`) in. Nothing here knows replicas, Raft or the node's configuration.
 
 How the log survives a crash:
 
-- A short or failed write is cut back before anything follows it. If that fails, the directory goes offline.
+- A short or failed write is truncated before anything follows it. If that fails, the directory goes offline.
 - A failed sync is never tried again: the directory stays offline until the node restarts.
 - New files and renames are durable with the next flush of their directory, and so is the topic's id of a new log. A log
-  with records but without that id was never flushed before an unclean stop, and is set aside, as in Kafka.
+  with records but without that id was never flushed before an unclean stop, and is renamed as stray, as in Kafka.
 - Checkpoints are written under a temporary name, synced and renamed. They are never newer than the log.
 - A clean stop flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start removes
   that mark before it touches a log.
-- After an unclean stop, recovery reads every log from its recovery point, checks the batches, cuts the tail behind the
-  last valid one, and builds indexes, producer state and leader epochs anew.
+- After an unclean stop, recovery reads every log from its recovery point, checks the batches, truncates after the last
+  valid one, and rebuilds indexes, producer state and leader epochs.
 - Missing offsets are legal in every log, because Apache Kafka may have compacted it. A segment has a mark until it is
   synced, and that mark tells a torn end from such a gap.
-- Logs that the metadata does not know are renamed to `...-stray` and kept. Files of others stay as they are.
+- Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files are left alone.
 """

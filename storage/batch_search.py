@@ -1,4 +1,4 @@
-"""Finding batches in a file of batches, which lie one behind the other, by following their headers.
+"""Finds batches in a segment file by following their headers.
 
 Everything here only reads, and works on any thread. Kafka's counterpart: FileRecords, FileLogInputStream.
 """
@@ -20,7 +20,8 @@ from protocol.records.batch import (
 from storage.files import File
 
 _BATCH_PREFIX: Final = Struct(">qiiBIhi")
-"""Base offset, length, leader epoch, magic, CRC, attributes, last offset delta: what a search over batches needs."""
+"""The header fields that a search needs: base offset, length, leader epoch, magic, CRC, attributes, last offset
+delta."""
 _SEARCH_BYTES: Final = 8192
 _SCAN_BYTES: Final = 1 << 20
 

@@ -1,4 +1,4 @@
-"""The small text files of a log directory: bytes to values and back. The modules that write them know when.
+"""Encodes and decodes the checkpoint files and other small text files of a log directory.
 
     recovery-point-offset-checkpoint, log-start-offset-checkpoint,      version 0 \\n number of entries \\n
     replication-offset-checkpoint, cleaner-offset-checkpoint            "topic partition offset" lines
@@ -8,9 +8,9 @@
                                                                         directory.id
     .kafka_cleanshutdown                                                {"version":0,"brokerEpoch":N}
 
-Kafka reads what is written here, and the other way round. Reading gives DecodeError for anything else than the format,
-except that an empty checkpoint is one without entries, as in Kafka, which creates them so. Kafka's counterparts:
-CheckpointFile, PartitionMetadataFile, MetaProperties, CleanShutdownFileHandler; KIP-516, KIP-853, KIP-858, KIP-966.
+The formats are Kafka's. Decoding raises DecodeError for anything else, except that an empty checkpoint file, which
+Kafka creates, has no entries. Kafka's counterparts: CheckpointFile, PartitionMetadataFile, MetaProperties,
+CleanShutdownFileHandler; KIP-516, KIP-853, KIP-858, KIP-966.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ LEADER_EPOCH_CHECKPOINT: Final = "leader-epoch-checkpoint"
 PARTITION_METADATA: Final = "partition.metadata"
 META_PROPERTIES: Final = "meta.properties"
 MIGRATED_META_PROPERTIES: Final = "meta.properties.migrated"
-"""The same of a directory that can still be given back to a broker with ZooKeeper, which reads the other."""
+"""The node's identity in a directory that can still be rolled back to a ZooKeeper-mode broker, which reads
+meta.properties."""
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 LOCK: Final = ".lock"
 
@@ -46,7 +47,7 @@ class EpochEntry(NamedTuple):
 
 
 class MetaProperties(NamedTuple):
-    """What identifies a log directory. Version 0 is from before KRaft, and may lack the cluster's id and the node's."""
+    """The identity of a log directory. Version 0 predates KRaft, and may lack the cluster id and node id."""
 
     cluster_id: str | None
     node_id: int | None
@@ -78,7 +79,7 @@ def encode_partition_metadata(topic_id: Uuid) -> bytes:
 
 
 def is_torn_partition_metadata(data: bytes) -> bool:
-    """Whether bytes that cannot be decoded may be what a power cut left of a file that was never synced."""
+    """Whether undecodable bytes could be an unsynced file torn by a power failure."""
     return len(data) < len(encode_partition_metadata(ZERO_UUID)) or b"\0" in data
 
 
@@ -109,9 +110,10 @@ def encode_meta_properties(properties: MetaProperties) -> bytes:
 
 
 def decode_meta_properties(data: bytes) -> MetaProperties:
-    """Decode meta.properties. Raises DecodeError also if an entry is missing that its version must have.
+    """Decodes meta.properties. Raises DecodeError also if an entry that its version requires is missing.
 
-    Blanks around a value do not count: a cluster's id may have come with the end of a line from a file or a shell."""
+    Whitespace around a value is ignored: a cluster id from a file or a shell may end with a newline.
+    """
     values = {key: value.strip() for key, value in read_properties(data).items()}
     version = _integer(values.get("version", "0"))
     if version not in (0, 1):
@@ -168,7 +170,7 @@ def _decode_lines(data: bytes, fields: int) -> Iterable[list[str]]:
 
 
 def _lines(text: str) -> list[str]:
-    """Split a text where Java does. Python has more ends of lines."""
+    """Splits lines as Java does. Python recognizes more line terminators."""
     return [line.removesuffix("\n") for line in StringIO(text, newline=None)]
 
 

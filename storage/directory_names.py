@@ -8,8 +8,8 @@
                                                 topic that nobody has, and does not start on the name above
     <topic>-<partition>.<unique id>-future      a copy on its way to replace the log in another log directory (KIP-113)
 
-A directory with any other name is somebody's own, and left alone.
-Kafka's counterpart: LocalLog.parseTopicPartitionName and its neighbours.
+Directories with other names are foreign, and left alone. Kafka's counterpart: LocalLog.parseTopicPartitionName and its
+neighbours.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def log_name(topic_partition: TopicPartition) -> str:
 def marked_name(
     topic_partition: TopicPartition, kind: DirectoryKind, unique_id: Uuid, *, are_strays_logs: bool = False
 ) -> str:
-    """With `are_strays_logs` the name of a stray log is one that every release of Apache Kafka lets be."""
+    """With `are_strays_logs`, a stray log gets a name that every Apache Kafka release tolerates."""
     suffix = f"-{topic_partition.partition}.{unique_id.hex()}{kind.value}"
     if kind is DirectoryKind.STRAY and are_strays_logs:
         suffix += _AS_LOG

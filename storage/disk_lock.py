@@ -60,7 +60,7 @@ class DiskLock:
         except FileNotFoundError:
             return None
         try:
-            # All else is 0: the whole file.
+            # The other fields are 0, which means the whole file.
             question = [fcntl.F_WRLCK if at == _TYPE_AT else 0 for at in range(5)]
             answer = _FLOCK.unpack(fcntl.fcntl(fd, fcntl.F_GETLK, _FLOCK.pack(*question)))
         finally:

@@ -1,9 +1,8 @@
-"""What an OSError means for the log directory it happened in.
+"""Classifies an OSError by its effect on the log directory.
 
-Most errors say that the disk cannot be trusted any more: StorageError, the directory goes offline. Two kinds say
-nothing of that sort, a full disk and a process without descriptors or memory: TransientStorageError. The operation
-failed, left nothing behind, and may succeed later; reads go on, and what was acknowledged is safe. Kafka takes the
-directory offline there, too.
+Most errors mean that the disk can no longer be trusted: StorageError, and the directory goes offline. A full disk and a
+lack of descriptors or memory do not: TransientStorageError. The operation left nothing behind and may succeed later;
+reads continue, and acknowledged data is safe. Kafka takes the directory offline in these cases too.
 """
 
 from __future__ import annotations
@@ -35,12 +34,11 @@ class RevokedFileError(FileNotFoundError):
 
 
 class CorruptLogError(StorageError):
-    """One log cannot be opened without losing what was synced. The other logs of its directory are not affected."""
+    """One log cannot be opened without losing synced data. The other logs in its directory are not affected."""
 
 
 def explain(error: OSError, where: str) -> str:
-    """Describe an error that was met in the log directory `where`, and what whoever runs the host can do about it, if
-    that is known."""
+    """Describes an error in the log directory `where`, with advice for the operator if there is any."""
     match error.errno:
         case errno.EACCES | errno.EPERM:
             user = os.geteuid()

@@ -1,4 +1,5 @@
-"""Whose a log directory is. Formatting writes the ids of the cluster, the node and the directory to meta.properties.
+"""The identity of a log directory. Formatting writes the ids of the cluster, the node and the directory to
+meta.properties.
 
 Kafka's counterpart: MetaPropertiesEnsemble; KIP-858.
 """
@@ -44,11 +45,11 @@ def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str 
 
 
 def read_meta_properties(files: ReadableFiles, path: str) -> MetaProperties | None:
-    """Read whose directory this is; None if it is not formatted. Raises DecodeError if the file is not what it should
-    be.
+    """Reads the directory's identity; None if it is not formatted. Raises DecodeError for an invalid file.
 
-    A directory that came from a cluster with ZooKeeper keeps the file of that time, until it is clear that it will not
-    go back. What counts for a node then stands beside it."""
+    A directory migrated from ZooKeeper keeps its old file while a rollback is possible. The node's identity is then in
+    a second file.
+    """
     found = _read(files, f"{path}/{checkpoints.META_PROPERTIES}")
     if found is not None and found.version > 0:
         return found
@@ -56,7 +57,7 @@ def read_meta_properties(files: ReadableFiles, path: str) -> MetaProperties | No
 
 
 def ignores_letter_case(files: ReadableFiles, path: str) -> bool:
-    """Tell whether the file system of a formatted directory takes names in any letter case, as most Macs' do."""
+    """Returns whether the file system of a formatted directory is case-insensitive, as on most Macs."""
     return files.exists(f"{path}/{checkpoints.META_PROPERTIES.upper()}")
 
 
@@ -73,7 +74,7 @@ def is_returnable(files: ReadableFiles, path: str) -> bool:
 
 
 def keep_for_good(files: Files, path: str) -> None:
-    """Make the identity that a node has the only one. The file of the time with ZooKeeper stays under another name."""
+    """Makes the node's identity the only one. The ZooKeeper-era file is kept under another name."""
     current = f"{path}/{checkpoints.META_PROPERTIES}"
     beside = f"{path}/{checkpoints.MIGRATED_META_PROPERTIES}"
     found = _read(files, current)

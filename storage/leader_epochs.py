@@ -1,7 +1,7 @@
-"""Which leader epoch wrote which offsets of one log: (epoch, start offset) pairs, both ascending.
+"""The leader epoch cache of one log: (epoch, start offset) pairs, both ascending.
 
-Followers truncate by it, consumers notice a lost tail by it (KIP-101, KIP-279, KIP-320). An epoch ends where the next
-one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
+Followers use it to truncate, and consumers to detect a truncation (KIP-101, KIP-279, KIP-320). An epoch ends where the
+next one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
 
 State and rules only; flush.py writes `leader-epoch-checkpoint` from `entries` if they are `dirty`: with each flush,
 before the recovery point moves, so that the entries of all that lies below the recovery point are on disk. Those above
@@ -39,7 +39,7 @@ class LeaderEpochs:
         return [EpochEntry(*entry) for entry in zip(self._epochs, self._start_offsets, strict=True)]
 
     def assign(self, epoch: int, start_offset: int) -> bool:
-        """Let `epoch` begin at `start_offset`, and drop entries that contradict it. Returns whether that was news."""
+        """Starts `epoch` at `start_offset`, and drops conflicting entries. Returns whether anything changed."""
         assert epoch >= 0 and start_offset >= 0, (epoch, start_offset)
         epochs, start_offsets = self._epochs, self._start_offsets
         if epochs and epoch == epochs[-1] and start_offset >= start_offsets[-1]:

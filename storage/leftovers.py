@@ -1,11 +1,11 @@
-"""What an interrupted operation left in the directory of a log, and segments that take the place of others.
+"""Cleans up after interrupted operations in a log's directory, and finishes interrupted segment swaps.
 
-    NNN.*.deleted      a file on its way out
-    NNN.*.cleaned      written by the cleaner, or by a split, which did not come to an end: worth nothing
-    NNN.*.swap         finished, and about to take the place of all segments from its first offset to its last
+    NNN.*.deleted      a file awaiting removal
+    NNN.*.cleaned      unfinished output of the cleaner or of a split; discarded
+    NNN.*.swap         finished, and about to replace all segments from its first offset to its last
 
-They are treated as Kafka does, whose cleaner may have been killed anywhere. Only a regular file with such a name
-counts: whatever else somebody keeps there stays. Kafka's counterpart: LogLoader.removeTempFilesAndCollectSwapFiles.
+They are handled as in Kafka, whose cleaner may have been killed at any point. Only regular files with such names count;
+other files are left alone. Kafka's counterpart: LogLoader.removeTempFilesAndCollectSwapFiles.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ def base_offsets_of(names: Iterable[str]) -> list[int]:
 
 
 def foreign_among(names: Iterable[str]) -> list[str]:
-    """Return the names that Apache Kafka takes for those of its own files, and does not start with: they end as one of
-    a log, and do not begin with an offset."""
+    """Returns the names that stop Apache Kafka from starting: they have a log file's extension but do not begin with an
+    offset."""
     return [name for name in names if _KAFKAS.fullmatch(name) and not re.match(r"\d{20}\.", name, re.ASCII)]
 
 
@@ -62,7 +62,7 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
 
 
 def tidy(files: Files, directory: str) -> list[str]:
-    """Remove or rename what was left. Returns the names that remain."""
+    """Removes or renames the leftovers. Returns the remaining names."""
     names = files.list_dir(directory)
     leftovers = leftovers_among(files, directory, names)
     if leftovers:

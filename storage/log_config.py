@@ -41,7 +41,8 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def longest_segment_ms(self) -> int:
-        """How long a segment may be filled. What is to be compacted in time cannot stay in the active one."""
+        """The maximum age of the active segment. Its records cannot be compacted, so max.compaction.lag.ms limits it
+        too."""
         return min(self.segment_ms, self.max_compaction_lag_ms) if self.is_compacted else self.segment_ms
 
     @property

@@ -1,4 +1,4 @@
-"""Small things that `Log.open` settles besides the segments: topic id, leader epochs, the jitter of rolling."""
+"""Helpers for `Log.open`: the topic id, the leader epochs, and the segment roll jitter."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ RandRange = Callable[[int, int], int]
 
 
 def draw_jitter_ms(config: LogConfig, randrange: RandRange | None) -> int:
-    """Draw how much earlier a segment is rolled, so that logs that were created together are not all rolled
+    """Returns a random amount by which a segment rolls early, so that logs created together do not all roll
     together."""
     limit = min(config.segment_jitter_ms, config.segment_ms)
     return 0 if randrange is None or limit <= 0 else randrange(0, limit)

@@ -1,4 +1,4 @@
-"""A range of bytes of a segment: what a read of a log answers, not yet read itself.
+"""A byte range of a segment, which a log read returns instead of the bytes.
 
 The slice refers to the open file, so it stays valid when the segment is deleted, and when it is truncated merely comes
 out shorter. `read_nowait` is for the event loop; where it has None, the range is not in the page cache and `read`
@@ -32,9 +32,9 @@ class LogSlice:
         number: int,
         directory: str,
     ) -> None:
-        """`first_offset` is the base offset of the first batch. If the slice is empty, it is the offset that was asked
-        for, or the end of what was asked for if the log has no batch up to there. The slice lies in the segment with
-        that number among `segments`, which were those of the log."""
+        """`first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the
+        end of the requested range if the log has no batch in it. The slice is in the segment with the given index in
+        `segments`, the log's segments at the time of the read."""
         self.file = file
         self.position = position
         self.size = size

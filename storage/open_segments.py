@@ -1,13 +1,12 @@
-"""A bound on what the segments of a node keep open: descriptors of their files, memory of their indexes.
+"""Limits the file descriptors and index memory that a node's segments hold.
 
-Descriptors are scarce when one process serves thousands of logs, and clients need some, too. Sealed segments open their
-files when they are read, and the ones used longest ago give theirs back. The active segment of a log keeps its own as
-long as there are enough for all of them. Otherwise those that were opened first give theirs back, and open their files
-again for the next append.
+Descriptors are scarce when one process serves thousands of logs, and clients need some too. Sealed segments open their
+files on a read, and the least recently used ones are closed. Active segments keep theirs while there are enough for
+all. Otherwise the earliest opened are closed, and reopened at the next append.
 
-All logs of a node share one `OpenSegments`, and several threads use it without a lock: every step is one operation of a
-dictionary, and a reader that holds the file of a segment just released keeps it open (files.py). The worst a race can
-do is to release a segment early or late.
+All logs of a node share one `OpenSegments`, which several threads use without a lock: every step is one dictionary
+operation, and a reader that holds the file of a released segment keeps it open (files.py). At worst, a race releases a
+segment early or late.
 """
 
 from __future__ import annotations
@@ -43,13 +42,13 @@ class OpenSegments:
         self._uses = 0
         self._on_scarce: Callable[[int], None] | None = None
         self.is_given_up = False
-        """Whether the node stops while it is still starting. Whoever recovers a log need not go on then, because the
-        next start does it again."""
+        """Whether the node is stopping during startup. Log recovery can then be aborted, because the next start repeats
+        it."""
 
     @classmethod
     def with_files(cls, files_max: int, on_scarce: Callable[[int], None]) -> OpenSegments:
-        """Make one that keeps at most so many files open. `on_scarce` is called once, when active segments begin to
-        take turns."""
+        """Creates an instance that keeps at most `files_max` files open. `on_scarce` is called once, when active
+        segments first have to close their files."""
         sealed = min(SEALED_MAX, files_max // 4)
         segments = cls(segments_max=sealed, active_max=files_max - sealed)
         segments._on_scarce = on_scarce

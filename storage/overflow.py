@@ -1,12 +1,12 @@
-"""Segments whose offsets lie further apart than an index can say (2^31), split into several at load.
+"""Splits, at load time, segments whose offset range exceeds the index limit of 2^31.
 
-Compaction by Apache Kafka before 1.1 could merge what lay that far apart into one segment (KAFKA-6264). Nothing else
-makes such segments: an append rolls first. So only those that others follow are looked at, and of these only the ones
-whose successor is far away.
+Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Nothing else makes
+such segments: an append rolls first. So only those that others follow are looked at, and of these only the ones whose
+successor is far away.
 
 The pieces are written as .cleaned files and become .swap files from the last to the first, so that a crash anywhere
-leaves either the old segment or all of the pieces; see log_loader.py.
-Kafka's counterpart: LocalLog.splitOverflowedSegment.
+leaves either the old segment or all of the pieces; see log_loader.py. Kafka's counterpart:
+LocalLog.splitOverflowedSegment.
 """
 
 from __future__ import annotations

@@ -107,7 +107,7 @@ class ProducerSnapshots:
             self.reload()
 
     def reload(self) -> None:
-        """Look again at what is on disk."""
+        """Rereads the list of snapshot files."""
         names = self._files.list_dir(self.directory) if self._files.is_dir(self.directory) else []
         self.offsets = snapshot_offsets(names)
 
@@ -132,13 +132,13 @@ class ProducerSnapshots:
         entries = list(entries)
         self._files.write_bytes(path, encode_snapshot(entries), sync=sync)
         if entries and not sync:
-            self._unsynced.add(offset)  # Nobody misses one without producers.
+            self._unsynced.add(offset)  # Losing a snapshot without producers is harmless.
         if offset not in self.offsets:
             insort(self.offsets, offset)
         return path
 
     def take_unsynced(self) -> list[str]:
-        """Return the paths of those that are to be synced; whoever takes them does it."""
+        """Returns the paths of the unsynced snapshots, which the caller must then sync."""
         paths = [self.path(offset) for offset in sorted(self._unsynced.intersection(self.offsets))]
         self._unsynced.clear()
         return paths

@@ -1,10 +1,11 @@
-"""The part of a log that only looks: by offset, by time, by epoch. Works on any thread, beside the owner's changes.
+"""The read-only part of a log: lookups by offset, time and epoch. Safe on any thread, concurrently with the owner's
+changes.
 
-What makes that safe: `segments` is replaced, never changed; each value is taken once; segments and indexes keep what a
-reader holds (segment.py); a slice keeps its file open (log_slice.py). Who finds the file of a segment gone, because
-retention or compaction was faster, looks again at the segments that there are by then. An answer may be a moment old
-when it arrives, never wrong: a read is bounded by the caller's `max_offset`, and by the log's end as it was at the
-start. Kafka's counterpart: the reading half of UnifiedLog and LocalLog; KIP-74.
+That is safe because `segments` is replaced, never mutated; each value is read once; segments and indexes keep the data
+that a reader holds (segment.py); and a slice keeps its file open (log_slice.py). A reader that finds a segment's file
+removed by retention or compaction retries with the current segments. A result may be slightly stale but never wrong: a
+read is bounded by the caller's `max_offset` and by the log end offset at its start. Kafka's counterpart: the reading
+half of UnifiedLog and LocalLog; KIP-74.
 """
 
 from __future__ import annotations
@@ -99,16 +100,16 @@ class ReadableLog:
         return self._empty_slice(max_offset, segments, len(segments) - 1)
 
     def _check_replaced(self, segments: Sequence[Segment], error: OSError) -> None:
-        """Return if a file is gone because some of these segments have been deleted or replaced. Otherwise raise the
-        error as what it is."""
+        """Returns if the file is missing because these segments were deleted or replaced. Otherwise raises the
+        error."""
         if isinstance(error, BlockingIOError):
             raise error
         if not isinstance(error, FileNotFoundError) or self.segments is segments:
             raise storage_error(self.log_dir, error, f"reading {self.topic_partition}") from error
 
     def locate_recent(self, start_offset: int, max_bytes: int, max_offset: int) -> tuple[File, int, int] | None:
-        """Return file, position and size of what `read` would find, where both ends are known without a look into the
-        file, as they are for those who follow the latest appends. Returns None where `read` has to search."""
+        """Returns the file, position and size that `read` would find, if both ends are known without reading the file,
+        as for readers of the latest appends. Otherwise returns None."""
         segment = self.segments[-1]
         # The dictionary is taken once, because a truncation begins a new one.
         positions = segment.positions
@@ -122,9 +123,8 @@ class ReadableLog:
     def read_recent(
         self, start_offset: int, max_bytes: int, max_offset: int, copied_max: int
     ) -> tuple[File, int, int, Buffer | None] | None:
-        """Return file, position and size of what `read` would find, and the bytes if there are at most `copied_max`.
-        Returns None where `read` has to look: outside of the active segment, or where the disk would be waited for.
-        This needs the compiled helper."""
+        """Returns the file, position and size that `read` would find, with the bytes if there are at most `copied_max`.
+        Returns None outside the active segment, or if the read would block. Needs the C extension."""
         segment = self.segments[-1]
         file, positions = segment.warm_file(), segment.positions
         if file is None or start_offset < self.log_start_offset or start_offset < segment.base_offset:

@@ -1,13 +1,12 @@
-"""How a segment that compaction has finished takes the place of others, in steps that a crash may cut anywhere.
+"""Replaces segments with a cleaned one, in crash-safe steps.
 
     1  *.cleaned -> *.swap      From now on a restart finishes the replacement (leftovers.py).
     2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
     3  *.swap    -> final
 
 After each step the names are synced. Only the log's owner renames: it may delete or truncate the log between two steps,
-and no thread that is late must find other files under the old names. What waits for the disk is left to an executor.
-Readers on other threads may still hold the old segments: they keep open files, and where a name is gone they look again
-(readable_log.py).
+and a late thread must not find other files under the old names. Blocking calls are left to an executor. Readers on
+other threads may still hold the old segments: they keep open files, and retry if a name is gone (readable_log.py).
 
 Kafka's counterpart: LocalLog.replaceSegments.
 """
@@ -65,7 +64,7 @@ class SegmentReplacement:
         if log.failure is not None:
             raise log.failure
         if log.replacement is not self:
-            return None  # Whoever had to have the log to itself has finished this.
+            return None  # An operation that needed exclusive access to the log has finished this replacement.
         try:
             wait = self._step(now_ms)
         except OSError as e:
@@ -78,7 +77,7 @@ class SegmentReplacement:
         return wait
 
     def finish(self, now_ms: int) -> None:
-        """Take all steps that are left, here and now. An executor may be at what the last step has returned."""
+        """Runs all remaining steps synchronously. An executor may still be running the previous step's job."""
         wait: Wait | None = self._wait
         while wait is not None:
             wait()
@@ -103,7 +102,7 @@ class SegmentReplacement:
 
     def _set_aside(self, now_ms: int) -> Wait:
         part = list(islice(self._old, SET_ASIDE_AT_ONCE))
-        # What the producers had done before the new segment is the same as before the first old one.
+        # The producer state before the new segment is the same as before the first old one.
         self._log.set_aside(part, now_ms, kept_snapshot=self._new.base_offset)
         for _ in part:
             self._old.popleft()
@@ -128,8 +127,8 @@ class SegmentReplacement:
 
 
 def load_cleaned(log: Log, base_offset: int, size: int) -> Segment:
-    """Return the finished segment at `base_offset`, whose files end with .cleaned. This reads them, and belongs on an
-    executor. Raises OSError, or CorruptIndex if they are not what they should be."""
+    """Loads the finished .cleaned segment at `base_offset`. This reads files, so run it on an executor. Raises OSError,
+    or CorruptIndexError for invalid indexes."""
     segment = log.segment_at(base_offset, size)
     segment.ending = CLEANED
     found = segment.file().size()

@@ -4,7 +4,7 @@
 
 34 bytes an entry, big-endian, in order of the last offset, which is that of the abort marker; an entry lies in the
 segment of the marker, though its transaction may have begun segments before. `last stable offset` is the log's just
-after the marker: a search for what was aborted below some offset may stop at an entry that reaches it.
+after the marker: a search for aborted transactions below some offset may stop at an entry that reaches it.
 
 The file exists only if the segment has an aborted transaction; entries go to it as they come. Kafka's counterpart:
 TransactionIndex, AbortedTxn; KIP-98.

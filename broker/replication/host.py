@@ -1,6 +1,4 @@
-"""The surroundings of a replica, as far as it needs them.
-
-ReplicaManager gives them to its replicas, and a replica knows nothing else of it."""
+"""The interfaces through which a replica uses its ReplicaManager and the fetchers."""
 
 from __future__ import annotations
 
@@ -38,7 +36,7 @@ class ReplicaHost(Protocol):
     def is_eligible(self, follower: FollowerState) -> bool: ...
     def has_eligible_leaders(self, replica: Replica) -> bool: ...
 
-    # News of the replica.
+    # Events of the replica.
 
     def configured(self, replica: Replica) -> None: ...
     def has_news(self, replica: Replica) -> None: ...
@@ -54,7 +52,7 @@ class ReplicaHost(Protocol):
 
 
 class FetcherManager(Protocol):
-    """What this broker fetches from leaders."""
+    """This broker's replica fetchers."""
 
     @property
     def wait_max_s(self) -> float: ...
@@ -62,7 +60,7 @@ class FetcherManager(Protocol):
 
 
 class DurableStartOffsets(Protocol):
-    """Where the logs of followers begin, as told to their leaders."""
+    """The log start offsets that followers report to their leaders."""
 
     def told(self, replica: Replica) -> int: ...
     def moved(self, replica: Replica, before: int) -> None: ...

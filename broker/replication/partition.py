@@ -1,15 +1,13 @@
-"""One partition as its leader or follower sees it: leadership, in-sync replicas, high watermark. Pure: no log, no
-clock.
+"""The replication state of one partition: leadership, ISR and high watermark. Pure: no log, no clock.
 
-The caller owns the log and tells this machine what its end offset is; times are monotonic seconds, given by the
-caller. What is decided here and done elsewhere: where the high watermark may go (`next_high_watermark`), whether an
-append has been acknowledged (`acknowledgement`), and which change of the ISR to ask the controller for (`shrunk_isr`,
-`expanded_isr`, and from when: `deadline`).
+The caller owns the log, and passes in its end offset and the monotonic time in seconds. This class decides, and the
+caller acts: how far the high watermark may advance (`next_high_watermark`), whether an append is acknowledged
+(`acknowledgement`), and when to shrink or expand the ISR (`shrunk_isr`, `expanded_isr`, `deadline`).
 
-Invariants: the high watermark is the minimum over the *maximal* ISR, that is the committed one and whatever a change
-in flight proposes (KIP-497); it rises only on fetches made in this leader's own epoch, and stands still while the ISR
-is smaller than min.insync.replicas (KIP-966). Shrinking is always safe; a replica is added only when it has reached
-the high watermark and the start of the leader's epoch. Counterpart: Partition, Replica, PartitionState.
+Invariants: the high watermark is the minimum over the *maximal* ISR, that is, the committed ISR plus any replicas in a
+pending proposal (KIP-497). It advances only on fetches in this leader's epoch, and not while the ISR is smaller than
+min.insync.replicas (KIP-966). Shrinking is always safe; a replica is added only when it has reached the high watermark
+and the start of the leader's epoch. Counterpart: Partition, Replica, PartitionState.
 """
 
 from __future__ import annotations
@@ -28,8 +26,7 @@ NEVER_S: Final = float("-inf")
 
 
 class FollowerState:
-    """What the leader knows of a follower from its fetches. `log_end_offset` is the offset that it last asked to read
-    from."""
+    """The leader's view of a follower, from its fetches. `log_end_offset` is its last fetch offset."""
 
     __slots__ = (
         "broker_epoch",
@@ -52,9 +49,9 @@ class FollowerState:
         self.last_caught_up_s = NEVER_S
         self.broker_epoch: int | None = None
         self.out_since_s: float | None = None
-        """Since when it is not in the ISR, for people who ask; None if it is, or nobody has noted it."""
+        """When it left the ISR, for diagnostics; None if it is in the ISR or the time is unknown."""
         self.was_out_before = False
-        """Whether it was not when this broker began to lead: then it may be so for longer."""
+        """Whether it was already out of the ISR when this broker became leader, and so may have been out for longer."""
 
     def reset(self, now_s: float, leader_end_offset: int, *, is_new_leader: bool, is_in_sync: bool) -> None:
         """Begins a leader epoch. A follower in the ISR counts as caught up just now, so that it is not thrown out
@@ -136,14 +133,14 @@ class Partition:
         """The ISR that this leader has proposed to the controller, until the controller has answered."""
         self.followers: dict[int, FollowerState] = {}
         self._min_insync_replicas = 1
-        # What every append asks, kept up to date by `_changed`.
+        # Values that every append reads, kept up to date by `_changed`.
         self.is_leader = False
         self.is_single = False
         """Whether there are no other replicas."""
         self.has_enough_in_sync = False
         """Whether an append with acks=all may begin."""
         self.acknowledgement = ErrorCode.NONE
-        """What the producer is told of an append with acks=all once the high watermark has passed it."""
+        """The result of an append with acks=all once the high watermark has passed it."""
 
     def _changed(self) -> None:
         needed = self.effective_min_insync_replicas
@@ -180,16 +177,17 @@ class Partition:
         return self.is_leader and not self.has_enough_in_sync
 
     def become_leader(self, registration: PartitionRegistration, log_end_offset: int, now_s: float) -> bool:
-        """Takes over what the controller committed. Returns True if that begins a leader epoch: then the caller records
-        that the epoch starts at `log_end_offset`. A registration older than the known one is ignored."""
+        """Applies the state that the controller committed. Returns True for a new leader epoch, which the caller must
+        record as starting at `log_end_offset`. A stale registration is ignored."""
         if registration.partition_epoch < self.partition_epoch:
             return False
-        # Where metadata of several epochs comes at once, another broker may have led in between, and followers may have
-        # cut their logs for it. Kafka goes on with what it knew of them.
+        # If the metadata skips epochs, another broker may have led in between and followers may have truncated. Kafka
+        # keeps its old follower state in that case.
         is_new_leader = not self.is_leader or registration.leader_epoch > self.leader_epoch + 1
         is_new_epoch = registration.leader_epoch > self.leader_epoch
-        # What the controller's answer has told already may come after the next proposal has been made. That one may be
-        # committed by now, and the high watermark must not run away from whom it adds. (Kafka forgets it here.)
+        # Metadata already known from an AlterPartition response can arrive after the next proposal. That proposal may
+        # be committed by now, so the high watermark must keep waiting for the replica that it adds. Kafka drops the
+        # proposal here.
         proposed_isr = self.proposed_isr if registration.partition_epoch == self.partition_epoch else None
         self._assign(registration)
         self._set_isr(registration.isr)
@@ -207,8 +205,8 @@ class Partition:
         return is_new_epoch
 
     def become_follower(self, registration: PartitionRegistration) -> bool:
-        """Takes over what the controller committed. Returns True if that begins a leader epoch: then the log has to be
-        compared with the leader's. A registration older than the known one is ignored."""
+        """Applies the state that the controller committed. Returns True for a new leader epoch, in which the log must
+        be compared with the leader's. A stale registration is ignored."""
         if registration.partition_epoch < self.partition_epoch:
             return False
         is_new_epoch = registration.leader_epoch > self.leader_epoch
@@ -231,9 +229,9 @@ class Partition:
         }
 
     def _set_isr(self, isr: tuple[int, ...]) -> None:
-        """Takes over a committed ISR. A follower that is no longer in it is not waited for until it has caught up once
-        again. Kafka waits for it, and lets all producers hang for as long as it may lag, if it was put out for another
-        reason than lagging."""
+        """Applies a committed ISR. A removed follower is not waited for until it has caught up again. Kafka keeps
+        waiting if it was removed for a reason other than lag, which blocks producers for up to replica.lag.time.max.ms.
+        """
         for broker_id in self.isr:
             if broker_id not in isr and broker_id in self.followers:
                 self.followers[broker_id].last_caught_up_s = NEVER_S
@@ -241,8 +239,7 @@ class Partition:
         self.proposed_isr = None
 
     def check_leader_epoch(self, current_leader_epoch: int) -> ErrorCode:
-        """Compares the leader epoch that a client or follower believes in with the true one; -1 means that it has no
-        opinion."""
+        """Compares a client's or follower's leader epoch with the current one. -1 skips the check."""
         if current_leader_epoch == NO_EPOCH or current_leader_epoch == self.leader_epoch:
             return ErrorCode.NONE
         if current_leader_epoch < self.leader_epoch:
@@ -282,7 +279,7 @@ class Partition:
     # Followers and the ISR.
 
     def update_out_of_sync_times(self, isr_before: tuple[int, ...], now_s: float) -> None:
-        """Notes since when followers are not in sync. `isr_before` is empty where another broker led until now."""
+        """Records since when each follower is out of sync. `isr_before` is empty if another broker led until now."""
         if len(self.isr) == len(self.replicas):
             return
         for follower in self.followers.values():
@@ -298,7 +295,7 @@ class Partition:
         follower = self.followers.get(broker_id)
         if follower is not None:
             return follower
-        # With an epoch that matches ours, the metadata that made it a replica has just not come here.
+        # If the epochs match, the metadata that made it a replica has simply not arrived here yet.
         code = ErrorCode.NOT_LEADER_OR_FOLLOWER if current_leader_epoch == NO_EPOCH else ErrorCode.UNKNOWN_LEADER_EPOCH
         raise ApiError(code, f"broker {broker_id} is no replica of {self.topic_partition}")
 
@@ -330,7 +327,7 @@ class Partition:
         return in_sync if len(in_sync) < len(self.isr) else None
 
     def deadline(self, leader_end_offset: int, lag_max_s: float) -> float | None:
-        """Returns from when on `shrunk_isr` may leave somebody out, if nobody fetches until then."""
+        """Returns the earliest time at which `shrunk_isr` can remove a follower, if there are no more fetches."""
         if self.is_single or self.proposed_isr is not None or not self.is_leader:
             return None
         due = [
@@ -352,7 +349,7 @@ class Partition:
         self._changed()
 
     def isr_committed(self, isr: tuple[int, ...], partition_epoch: int) -> bool:
-        """Takes over what the controller answered to a proposal. Returns False if that is out of date."""
+        """Applies the controller's response to a proposal. Returns False if it is stale."""
         if partition_epoch < self.partition_epoch or not self.is_leader:
             return False
         self._set_isr(isr)

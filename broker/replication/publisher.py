@@ -1,15 +1,16 @@
-"""What new metadata means for the replicas of this broker: logs are created, led, followed, set aside and configured.
+"""Applies metadata changes to this broker's replicas: creates, deletes and configures logs, and makes them leaders or
+followers.
 
-A publisher. Partitions that are deleted go first, so that a topic made anew under the same name finds room. Then
-those that exist take their new role at once, and logs that are missing are created on executors, many at a time; the
-publishers after this one wait for that. A log whose topic id is not that of the metadata is another topic's: it is
-set aside as stray. So are, with the first image, all logs of partitions that this broker has no part in.
+This is a publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then take
+their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose topic id
+differs from the metadata is renamed as stray. So are, with the first image, all logs of partitions not assigned to this
+broker.
 
-A log for which there is no room on the disk is tried again every second (`retry_creation`); clients are told
-KAFKA_STORAGE_ERROR until then. Kafka takes a full disk for a failed directory.
+On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
+meanwhile. Kafka treats a full disk as a failed directory.
 
-A log is never begun anew where the only copy may exist: not while a directory that may hold it is offline, and, other
-than Kafka, not if the only replica in sync lay in a directory that is gone. Kafka makes that log empty elsewhere, and
+A log is never recreated empty if the only copy may still exist: not while a directory that may hold it is offline, and
+not if the only in-sync replica was in a removed directory. In the latter case Kafka creates an empty log elsewhere, and
 serves it from the second start on.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
@@ -47,15 +48,15 @@ from storage.log_config import LogConfig
 logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
-"""How many replicas take new roles or settings without a look at the clock."""
+"""The number of replicas that get new roles or settings between clock reads."""
 SCANNED_AT_ONCE: Final = 500
-"""How many changed partitions are looked through for replicas of this broker without a look at the clock."""
+"""The number of changed partitions scanned for local replicas between clock reads."""
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
 """How many threads create logs in one directory: its file system merges what several threads want synced."""
 CREATE_RETRY_S: Final = 1.0
-"""How long to wait before logs are tried again for which there was no room."""
+"""The delay before retrying logs that could not be created on a full disk."""
 DELETE_TOPIC: Final = "delete the topic"
 ELECT_ANOTHER: Final = (
     "let another replica lead, and lose the records that it lacks (barnabas cluster elect --unclean TOPIC:PARTITION)"
@@ -75,7 +76,8 @@ class _LocalPartition(NamedTuple):
 
 
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
-    """Whether nobody else may have all records. Without a replica in sync, the eligible ones wait for each other."""
+    """Whether this may be the only replica with all records. With an empty ISR, the eligible replicas wait for each
+    other."""
     if registration.isr:
         return registration.isr == (broker_id,)
     return broker_id in (registration.elr or registration.last_known_elr)
@@ -105,25 +107,24 @@ class ReplicaPublisher:
         """The high watermarks that were checkpointed before this start; empty once the first image has been applied."""
         self._is_first = True
         self._turns = asyncio.Lock()
-        """Whoever creates or deletes logs holds this lock."""
+        """Held while logs are created or deleted."""
         self._awaiting_disk_space: dict[TopicPartition, Uuid] = {}
-        """Partitions whose logs found no room on the disk and are tried again, with their topics' ids."""
+        """Partitions whose logs are retried after a full disk, with their topic ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
-        """Resolved settings, by what the topic itself sets: most topics share them."""
+        """Resolved settings by topic overrides, which most topics share."""
         self._has_new_defaults = False
-        """Whether the node's own configuration has changed that of any topic, and replicas have not been told."""
+        """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Takes over the node's own configuration. If it changes that of topics, replicas get theirs with the metadata
-        that it comes from."""
+        """Applies the node's configuration. Resulting changes of topic settings reach the replicas with the same
+        metadata update."""
         self._layers = layers
         self._directories.are_strays_logs = layers.effective.barnabas_compatible_release is not None
         known, self._settings = self._settings, {}
         self._has_new_defaults |= any(topic_settings(layers, dict(key)) != value for key, value in known.items())
 
     def foresee(self, image: MetadataImage) -> None:
-        """Takes the metadata that logs are opened by at the start. It is what the first published image will be, or a
-        little older."""
+        """Sets the metadata used to open logs at startup. It equals the first published image, or is slightly older."""
         self._image = image
 
     def log_config(self, topic: str) -> LogConfig:
@@ -169,8 +170,7 @@ class ReplicaPublisher:
         return True
 
     async def retry_creation(self) -> None:
-        """Creates the logs for which there was no room, if the metadata still wants them. This is to be called from
-        time to time."""
+        """Retries the logs that failed on a full disk, if the metadata still has them. Call this periodically."""
         if not self._awaiting_disk_space:
             return
         async with self._turns:
@@ -291,9 +291,9 @@ class ReplicaPublisher:
         return True
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
-        """Whether nobody knows of which topic the log's records are. A log's first flush syncs its topic's id, so a log
-        without one after an unclean stop was never flushed, and may be of a deleted topic of the same name. Kafka takes
-        it for a stray log, too."""
+        """Whether the topic of the log's records is unknown. The first flush syncs the topic id, so a log without one
+        after an unclean shutdown was never flushed, and may belong to a deleted topic of the same name. Kafka also
+        treats it as stray."""
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
 
@@ -389,7 +389,7 @@ class ReplicaPublisher:
             return
         self._host(wanted, partition_log)
 
-    # Setting aside.
+    # Deleted and stray logs.
 
     def _delete(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
         replica = self._manager.find(*topic_partition)

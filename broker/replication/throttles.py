@@ -1,12 +1,11 @@
-"""Replication quotas: how many bytes a second this broker may spend on replicas that are catching up (KIP-73, KIP-113).
+"""Replication quotas: limits in bytes per second for replicas that are catching up (KIP-73, KIP-113).
 
-Topics name the replicas that are held to a quota, brokers the rates; both change while the node runs. The leader's
-quota is looked at when a follower reads, the follower's when it asks, that of moves between log directories before each
-copy. A replica in sync is never held back, for that would put it out of sync; what it moves counts all the same, so
-that the rate is of everything that throttled replicas move. A quota is looked at before a read and charged after it, so
-a single read may go beyond it, and is paid for by what comes next.
+Topic settings list the throttled replicas, and broker settings give the rates; both are dynamic. The leader quota is
+checked when a follower reads, the follower quota when it sends a fetch, and the quota for directory moves before each
+copy. An in-sync replica is never throttled, since it would fall out of sync, but its traffic still counts. A quota is
+checked before a read and charged after it, so one read may exceed it and delay later ones.
 
-Pure but for the clock. Counterpart: ReplicationQuotaManager, SensorAccess, SimpleRate; TopicConfigHandler and
+Pure except for the clock. Counterpart: ReplicationQuotaManager, SensorAccess, SimpleRate; TopicConfigHandler and
 BrokerConfigHandler, which read the keys.
 """
 
@@ -31,8 +30,8 @@ ALL: Final = None
 
 
 class SampledRate(WindowedSum):
-    """Measures bytes a second over the last `samples` windows of `window_s` each. The time counts from the oldest
-    sample in these windows, but as one window at least, so that the first bytes are not taken for a flood."""
+    """Measures bytes per second over the last `samples` windows of `window_s` each. The elapsed time counts from the
+    oldest sample, but is at least one window, so that the first bytes do not look like a spike."""
 
     __slots__ = ()
 
@@ -59,11 +58,10 @@ class ReplicationQuota:
         self._rate = SampledRate(samples, window_s)
         self._throttled: dict[str, frozenset[int] | None] = {}
         self.bound: float | None = None
-        """The limit in bytes a second; None means that there is none."""
+        """The limit in bytes per second, or None for no limit."""
 
     def mark(self, topic: str, partitions: frozenset[int] | None) -> None:
-        """Holds these partitions of the topic to the quota from now on, and no others of it. ALL stands for all of
-        them."""
+        """Sets the throttled partitions of the topic. ALL stands for all of them."""
         self._throttled[topic] = partitions
 
     def unmark(self, topic: str) -> None:
@@ -84,7 +82,7 @@ class ReplicationQuota:
         self._rate.record(size, self._clock.monotonic())
 
     def record_of(self, topic_partition: TopicPartition, size: int) -> None:
-        """Counts what was moved, if it is of a throttled partition."""
+        """Counts the bytes if the partition is throttled."""
         if self._throttled and self.is_throttled(topic_partition):
             self.record(size)
 
@@ -99,8 +97,8 @@ class ReplicationQuota:
 
 
 class ReplicationQuotas:
-    """All replication quotas of a broker. As a publisher it hears what topics say; `reconfigure` is told what brokers
-    say."""
+    """All replication quotas of a broker. Topic settings arrive by `on_metadata`, and broker settings by
+    `reconfigure`."""
 
     def __init__(self, config: NodeConfig, clock: Clock) -> None:
         self._node_id = config.node_id

@@ -1,4 +1,4 @@
-"""What a topic's configuration means to its logs: resolved once when it changes, plain values for the hot path.
+"""A topic's configuration, resolved once per change into plain values for the hot path.
 
 Counterpart: LogConfig, and the parts of Partition that read it.
 """

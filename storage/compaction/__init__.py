@@ -1,15 +1,15 @@
-"""Compaction: what a log keeps of each key, worked out beside the log, from sealed segments.
+"""Log compaction: rewrites sealed segments, keeping the latest record of each key.
 
-    compact.py        the entrance: one pass over a log
-    job.py            what a pass is told, and what it reports
-    key_map.py        the latest offset of each key
-    grouping.py       which segments become one
-    reading.py        batches of a segment, in large pieces
-    transactions.py   which batches were aborted, and which markers nobody needs
-    retention.py      what stays of a batch
-    output.py         the files of a segment that replaces others
-    throttle.py       how fast a pass may go
+    compact.py         the entry point: one pass over a log
+    job.py             the input and the reports of a pass
+    key_map.py         the latest offset of each key
+    segment_groups.py  groups segments to be merged
+    chunks.py          reads a segment in large chunks
+    transactions.py    tracks aborted batches and obsolete markers
+    record_filter.py   selects the records to keep
+    output.py          writes a cleaned segment
+    throttle.py        limits the I/O rate
 
-The owner of the log swaps finished segments in; nothing here touches a segment that is in use. Kafka's counterpart:
+The log's owner swaps finished segments in; this package never changes a segment that is in use. Kafka's counterpart:
 LogCleaner's Cleaner.
 """

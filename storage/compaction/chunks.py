@@ -1,4 +1,4 @@
-"""Reading a sealed segment in large pieces, and the error that says where it is damaged."""
+"""Reads a sealed segment in large chunks, and reports the position of any corruption."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ def corrupt(path: str, position: int, cause: object) -> CorruptLogError:
 
 
 class SegmentChunk:
-    """Bytes of a segment that begin with a batch. Whoever gets it moves `at` from batch to batch, as far as there are
-    whole ones, before the next piece is read into the same memory."""
+    """Bytes of a segment that start with a batch. The consumer advances `at` over all complete batches before the next
+    chunk is read into the same memory."""
 
     __slots__ = ("at", "data", "path", "position")
 
@@ -55,7 +55,7 @@ def read_chunks(
     whole.
 
     A batch that is larger than the buffer gets memory of its own. If it is also larger than `batch_bytes_max`, which
-    was perhaps different when it came, its checksum is found right before that.
+    may have been higher when it was written, its checksum is verified first.
     """
     while position < end:
         room = buffer

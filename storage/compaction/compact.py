@@ -1,4 +1,4 @@
-"""One pass over a log: find the latest offset of each key that is new, then write the log's segments without the rest.
+"""One compaction pass: finds the latest offset of each dirty key, then rewrites the segments without older records.
 
 The pass reads from the first dirty offset on until the map of keys is full, or the segments end. Then it rewrites all
 segments up to there, group by group, and the next pass begins where the map ended. Kafka's counterpart: Cleaner.
@@ -27,11 +27,11 @@ from storage.transaction_index import AbortedTransaction
 
 
 def compact(files: Files, job: CompactionJob, throttle: Throttle) -> Iterator[Replacement | CompactionResult | None]:
-    """Do the pass. Yields each replacement when it is finished, the result at the end, and None every few megabytes: a
-    moment to stop, by `close`.
+    """Runs the pass. Yields each finished replacement, then the result, and None every few megabytes so that the caller
+    can `close` it.
 
-    Whoever stops the pass, and any error, leaves nothing but the replacements that were yielded. Raises CorruptLogError
-    where a segment is damaged, and OSError as it comes.
+    After a stop or an error, only the yielded replacements remain on disk. Raises CorruptLogError for a damaged
+    segment, and OSError.
     """
     return _Pass(files, job, throttle).run()
 
@@ -80,7 +80,7 @@ class _Pass:
             self._mapped_end_offset = segment.end_offset
 
     def _map_chunk(self, chunk: SegmentChunk, transactions: TransactionTracker) -> bool:
-        """Put the keys of a piece into the map. Returns whether it was full before the piece ended."""
+        """Adds the keys of a chunk to the map. Returns whether the map filled up before the chunk ended."""
         keys, first_dirty_offset = self._keys, self._job.first_dirty_offset
         while True:
             chunk.at, is_full, end_offset = keys.put_batches(chunk.data, chunk.at, first_dirty_offset)
@@ -144,7 +144,7 @@ class _Pass:
         yield Replacement(target.base_offset, [segment.base_offset for segment in group], target.size, last_modified_ms)
 
     def _old_horizon_ms(self) -> int:
-        """Return when the segments were last written of which tombstones of the old formats may go."""
+        """Returns the modification time up to which segments may lose their old-format tombstones."""
         clean = [segment for segment in self._job.segments if segment.base_offset < self._job.first_dirty_offset]
         return clean[-1].last_modified_ms - self._job.delete_retention_ms if clean else 0
 

@@ -1,4 +1,4 @@
-"""The map of keys whose loops are compiled (protocol/records/_compaction.h); its pure twin tells what it does."""
+"""KeyMap with compiled loops (protocol/records/_compaction.h). The pure Python version documents the behavior."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What one pass over a log is told, and what it reports: plain values, which go between processes as MessagePack."""
+"""The input and the reports of a compaction pass: plain values, sent between processes as MessagePack."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import msgspec
 from storage.transaction_index import AbortedTransaction
 
 LENGTH_BYTES: Final = 4
-"""What stands before each message that goes between processes."""
+"""The size of the length prefix of each message between processes."""
 
 
 def framed(message: object) -> bytes:
@@ -53,13 +53,13 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     max_message_bytes: int
     """A larger batch grows the buffer, as Kafka's does; a batch that no limit allows is corrupt."""
     max_decompressed_bytes: int
-    """What the records of one batch may take, as for those that producers send."""
+    """The limit for the decompressed records of one batch, as for produce requests."""
     map_bytes: int
     """How much memory the map of keys may take."""
     map_load_factor: float
     io_buffer_bytes: int
     max_bytes_per_second: float
-    """What is read and what is written count alike."""
+    """Counts both reads and writes."""
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False, tag=True):
@@ -74,7 +74,7 @@ class Replacement(msgspec.Struct, frozen=True, gc=False, tag=True):
 
 
 class CompactionStats(msgspec.Struct, kw_only=True):
-    """What a pass did, for the log and the metrics."""
+    """The statistics of a pass, for logging and metrics."""
 
     map_bytes_read: int = 0
     bytes_read: int = 0

@@ -1,12 +1,12 @@
-"""The latest offset of each key in the part of a log that is to be compacted, and the records that stay by it.
+"""The cleaner's offset map: the latest offset of each key in the dirty part of a log, and record filtering based on it.
 
-    | hash of the key, 16 bytes | offset int64 |   24 bytes an entry; a hash of zeros where there is none
+    | hash of the key, 16 bytes | offset int64 |   24 bytes per entry; an all-zero hash marks an empty slot
 
-The entries lie in one flat buffer, an open-addressing table. Two keys with the same hash would be taken for one: with
-128 bits, and in every hash a secret that lives as long as the map, that does not happen, and nobody can bring it about.
-A map is full after the same record as Kafka's of the same size, whose entries are as large (SkimpyOffsetMap).
+It is an open-addressing table in one flat buffer. Two keys with the same hash would be treated as one, but with 128
+bits and a secret per map, a collision neither occurs nor can be forced. The map fills up at the same record as Kafka's
+SkimpyOffsetMap of the same size.
 
-This one is pure. compiled_map.py has its twin, equal in all that it answers, which is used where it could be compiled.
+This version is pure Python. compiled_map.py has an equivalent one, which is used if the C extension is available.
 """
 
 from __future__ import annotations
@@ -38,17 +38,17 @@ _OFFSET: Final = Struct("<q")
 
 
 class FilterRules(NamedTuple):
-    """By what it is decided whether a record stays."""
+    """The parameters that decide whether a record is kept."""
 
     mapped_end_offset: int
     """From here on the map does not know all keys, and everything stays."""
     now_ms: int
     new_horizon_ms: int
-    """Until when the tombstones are to stay of a batch that has no delete horizon yet."""
+    """The delete horizon for tombstones in a batch that has none yet."""
 
 
 class FilterResult(NamedTuple):
-    """What became of the records of a batch."""
+    """The result of filtering a batch."""
 
     kept: int
     without_key: int
@@ -99,8 +99,8 @@ class KeyMap:
         return False, end_offset
 
     def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
-        """Do the same with as many plain batches of a piece as the loop can take, from the one at `position` on. The
-        position of the next batch comes first."""
+        """Like `put_records`, for as many plain batches of a chunk as the loop can take, from `position` on. The result
+        starts with the position of the next batch."""
         return position, False, 0
 
     def _put(self, key: bytes, offset: int) -> None:
@@ -151,7 +151,8 @@ class KeyMap:
     def filter_batches(
         self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
-        """Copy what stays of as many plain batches of a piece as the loop can take, from the one at `position` on.
+        """Copies the retained records of as many plain batches of a chunk as the loop can take, from the one at
+        `position` on.
 
         It stops before a batch of which nothing stays, if its last offset is among the sorted `last_offsets` (int64).
         Returns the position of the next batch, and how many records it has read, how many of them stay, and how many
@@ -169,12 +170,12 @@ class _DecodedRecord(NamedTuple):
     """The whole record."""
     attributes: int
     rest: memoryview
-    """What follows on the timestamp."""
+    """The bytes after the timestamp."""
 
 
 def zeros(size: int) -> mmap.mmap:
-    """Return memory for a table. Keys lie all over it, so finding them costs least in huge pages: by default Linux has
-    them for private memory alone. A kernel without any refuses the advice."""
+    """Allocates a zeroed table. Lookups are random, so huge pages make them cheapest; by default Linux offers those
+    only for private memory. A kernel without them rejects the advice."""
     memory = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
     if hasattr(mmap, "MADV_HUGEPAGE"):
         with suppress(OSError):

@@ -1,6 +1,6 @@
-"""A segment that is being written to take the place of others: NNN.log.cleaned, and the indexes beside it.
+"""Writes a cleaned segment that will replace others: NNN.log.cleaned, and the indexes beside it.
 
-What comes is gathered in a buffer, so that a log of small batches costs few writes. Kafka's counterpart:
+Output is buffered, so that a log of small batches costs few writes. Kafka's counterpart:
 LocalLog.createNewCleanedSegment, and LogSegment for the rest.
 """
 
@@ -53,7 +53,7 @@ class CleanedSegment:
         self._bytes_since_entry = 0
         self._max_timestamp = NO_TIMESTAMP
         self._offset_of_max_timestamp = base_offset
-        self.remove()  # what a pass left that was killed
+        self.remove()  # leftovers of a killed pass
         self._file = files.open(self._path(LOG), exclusive=True)
 
     def _path(self, suffix: str) -> str:
@@ -63,7 +63,7 @@ class CleanedSegment:
     def size(self) -> int:
         return self._written + self._used
 
-    # batches come
+    # appending
 
     def append(self, batch: Buffer) -> None:
         header = RecordBatch(memoryview(batch))
@@ -85,7 +85,7 @@ class CleanedSegment:
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Return where such a loop says what it has written."""
+        """Returns the array in which such a loop describes the batches that it wrote."""
         return self._places_view[_PLACE_NUMBERS * self._places_count :]
 
     def filled(self, size: int, count: int) -> None:
@@ -93,7 +93,7 @@ class CleanedSegment:
         self._places_count += count
 
     def flush(self) -> bool:
-        """Write what the buffer holds. Returns whether there was something."""
+        """Writes out the buffer. Returns whether it held anything."""
         if not self._places_count:
             return False
         self._write(self._buffer[: self._used])

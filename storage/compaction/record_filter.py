@@ -1,17 +1,17 @@
-"""What stays of a batch.
+"""Decides which records of a batch survive compaction.
 
-A record stays if no later one of its key is in the map, or if the map was full before it came. A tombstone goes once
-its batch's delete horizon has passed: the first pass that meets it writes the horizon into the batch's header
-(KIP-534), so that whoever reads the log from its start has time to see it. The same holds for the marker of a
-transaction of which no batch is left. Records of aborted transactions go at once. Control batches are never compared by
-key.
+A record is kept if the map has no later offset for its key, or filled up before reaching it. A tombstone is removed
+once its batch's delete horizon has passed. The first pass that sees it writes the horizon into the batch header
+(KIP-534), which gives consumers that read from the start time to see it. The same applies to the marker of a
+transaction with no remaining batches. Records of aborted transactions are removed immediately. Control batches are
+never compared by key.
 
-Two kinds of batches stay when all of their records go, emptied: those that tell the last sequence number, or the epoch,
-of a producer that is still known, and the last batch of the pass, so that the log keeps its offsets.
+Two kinds of batches are kept as empty batches: those with the last sequence or epoch of a known producer, and the last
+batch of the pass, which preserves the log's offsets.
 
-A batch of which all stays is copied as it is; what is written anew is, byte for byte, what Kafka's cleaner makes of it.
-Batches of the old formats always become new ones, as in Kafka 4. Kafka's counterpart: the RecordFilter of
-Cleaner.cleanInto, and MemoryRecords.filterTo.
+An unchanged batch is copied as is; a rewritten one equals the output of Kafka's cleaner byte for byte. Old-format
+batches are always converted, as in Kafka 4. Kafka's counterpart: the RecordFilter of Cleaner.cleanInto, and
+MemoryRecords.filterTo.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from storage.compaction.transactions import TransactionTracker
 
 
 class RecordFilter:
-    """Copies batches into new segments, as far as they stay."""
+    """Copies the retained records of batches into new segments."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class RecordFilter:
         """Whether those of the old formats, which have no horizon, stay in this segment."""
 
     def copy(self, chunk: SegmentChunk, target: CleanedSegment) -> None:
-        """Copy the whole batches of a piece. Raises CorruptLogError where one cannot be read."""
+        """Copies the complete batches of a chunk. Raises CorruptLogError if one cannot be read."""
         stats = self._stats
         while True:
             chunk.at, records_read, records_kept, without_key = self._keys.filter_batches(
@@ -138,8 +138,9 @@ class RecordFilter:
         return in_current_format(batch, records)
 
     def _shrink_offset_range(self, batch: RecordBatch) -> Buffer:
-        """Return the batch with no more offsets than its records have. Only one that a producer has numbered needs the
-        others, and the old formats know no such numbers; and the last batch of the pass, where Kafka's loses them."""
+        """Returns the batch with its offset range reduced to its records. The full range is needed only by batches with
+        producer sequences, which old formats lack, and by the last batch of the pass, where Kafka's cleaner loses it.
+        """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer
         return build_batch(

@@ -1,7 +1,7 @@
-"""Which neighbouring segments become one, so that a log that shrinks does not end as a thousand small files.
+"""Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
 
-A group has room for all that its segments hold now: their bytes, the entries of their indexes, and their offsets, which
-an index can say relative to the first. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+A group must fit in one segment at its current size: its bytes, its index entries, and its offsets relative to the
+first. Kafka's counterpart: Cleaner.groupSegmentsBySize.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""How fast a pass may go, and the moments at which it can be stopped.
+"""Limits the I/O rate of a pass, and provides the points at which it can be stopped.
 
-`log.cleaner.io.max.bytes.per.second` holds for what is read and what is written together. Time in which less was done
-counts for up to a second. Kafka's counterpart: Throttler.
+`log.cleaner.io.max.bytes.per.second` covers reads and writes together. Unused budget accumulates for up to a second.
+Kafka's counterpart: Throttler.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from typing import Final
 
 _CREDIT_SECONDS: Final = 1.0
 _SLEEP_SECONDS_MAX: Final = 0.1
-"""Whoever wants to stop the pass waits no longer than this."""
+"""The longest delay before a stop request is noticed."""
 _NOTHING_SECONDS: Final = 1e-6
 
 
 class Throttle:
-    """`bytes_per_second` may be changed while the pass runs, and holds at once. With 0 the pass stands still, and below
-    that it is not held up, as in Kafka."""
+    """`bytes_per_second` may change during the pass, with immediate effect. As in Kafka, 0 pauses the pass and a
+    negative value means no limit."""
 
     def __init__(self, bytes_per_second: float, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
         """`clock` gives seconds that never go back."""

@@ -1,7 +1,7 @@
-"""Which transactions a walk over a log is in, to tell which batches were aborted, and which markers nobody needs.
+"""Tracks transactions during a scan of a log, to identify aborted batches and obsolete markers.
 
-The walk shows every batch, in order. The marker of a transaction is needless once the walk meets it without having met
-any of the transaction's batches. Kafka's counterpart: CleanedTransactionMetadata.
+The scan passes in every batch, in order. A marker is obsolete if the scan has seen none of its transaction's batches.
+Kafka's counterpart: CleanedTransactionMetadata.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ class TransactionTracker:
         """`aborted` are those that have an offset in the range of the walk, markers included."""
         self._coming = sorted(aborted, key=attrgetter("first_offset"), reverse=True)
         self._aborted: dict[int, AbortedTransaction] = {}
-        """Those that the walk is in, by producer."""
+        """The aborted transactions open at the scan's position, by producer."""
         self._met: set[int] = set()
         """Producers of transactions, aborted or not, of which the walk has met a batch."""
         self.still_aborted: list[AbortedTransaction] = []
-        """The entries that the index of aborted transactions still needs: those whose batches the walk has met. Whoever
-        begins a new segment takes them away."""
+        """The entries that the transaction index still needs, because the scan has seen their batches. The caller takes
+        them for each new segment."""
 
     def is_aborted(self, batch: RecordBatch) -> bool:
         """Take note of a batch of data. Returns whether it belongs to an aborted transaction."""

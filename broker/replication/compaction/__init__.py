@@ -1,16 +1,17 @@
-"""Compaction of the logs that this broker leads or follows.
+"""Log compaction for the replicas on this broker.
 
-    log_cleaner -> choice -> cleaning --- job ---> compaction_process: storage/compaction (keys, then new segments)
-      (the loop)                ^---------- one report for each finished segment, *.cleaned
+    log_cleaner -> cleanable_range -> cleaner_pass --- job ---> compaction_process: storage/compaction
+      (event loop)                          ^---------- one report per finished segment, *.cleaned
 
-`cleanable_range.py` decides, as a pure function, which log is worth a pass. A process beside the node reads and writes
-(`broker/environment/compactors.py`), because a pass reads whole logs record by record. It reads sealed and synced
-segments below the last stable offset. Its files belong to nobody until the loop swaps them in, by renames whose order
-lets a restart finish or forget each of them. So that process may die at any time and costs its pass. If the log is cut,
-moved, deleted or no longer compacted, the pass is given up.
+`cleanable_range.py` is a pure function that decides which log needs compaction. A child process does the I/O
+(`broker/environment/compactors.py`), because a pass reads whole logs record by record. It reads sealed, synced segments
+below the last stable offset. Its output is not part of the log until the event loop swaps it in, by renames that a
+restart can finish or discard. So if the process dies, only its pass is lost. A pass is aborted if the log is truncated,
+moved, deleted or no longer compacted.
 
-Readers keep what they rely on: the last batch of each known producer, the last offset before the segments that are not
-compacted, and tombstones and markers of transactions until `delete.retention.ms` after the first pass that met them.
+Compaction keeps the data that readers rely on: the last batch of each known producer, the last offset before the
+uncompacted segments, and tombstones and transaction markers until `delete.retention.ms` after the first pass that saw
+them.
 
-In a simulated environment `local_compactor.py` runs the same passes with simulated files and threads.
+In a simulation, `local_compactor.py` runs the same passes with simulated files and threads.
 """

@@ -1,14 +1,14 @@
-"""Which part of a log a pass may compact, and whether that is worth it now: a pure function of plain values.
+"""Computes the cleanable range of a log, and whether compaction is due. Pure.
 
-A pass rewrites all segments before one of these, whichever comes first:
+A pass rewrites all segments before the first of these:
 
 - the active segment;
 - the one with the last stable offset, which is never above the high watermark;
-- one that has not been synced yet, for recovery may still cut it;
+- one that has not been synced yet, because recovery may still truncate it;
 - one that is too young for min.compaction.lag.ms.
 
-What lies behind the first dirty offset has not been compacted yet. A pass is worth it if that is enough of the whole
-(min.cleanable.dirty.ratio), or if some of it has waited for longer than max.compaction.lag.ms. Kafka's counterpart:
+Records from the first dirty offset on are not compacted yet. A pass is due if they are a large enough share
+(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. Kafka's counterpart:
 LogCleanerManager.cleanableOffsets, LogToClean.
 """
 
@@ -39,18 +39,18 @@ class LogSummary(NamedTuple):
     last_stable_offset: int
     recovery_point: int
     first_dirty_offset: int | None
-    """What the checkpoint says; None if the log was never compacted."""
+    """From the cleaner checkpoint; None if the log was never compacted."""
     min_compaction_lag_ms: int
     max_compaction_lag_ms: int
     min_cleanable_dirty_ratio: float
 
 
 class CleanableRange(NamedTuple):
-    """What a pass could do."""
+    """The part of a log that a pass could compact."""
 
     first_dirty_offset: int
     is_reset: bool
-    """Whether the checkpoint could not be right: the log does not hold that offset."""
+    """Whether the checkpoint was ignored, because its offset is outside the log."""
     end_offset: int
     """The base offset of the first segment that stays as it is."""
     clean_bytes: int

@@ -1,9 +1,9 @@
-"""One pass over one log: a compactor is told what to do, and its segments take their places as they are reported.
+"""One compaction pass over one log: sends the job to a compactor, and swaps in each segment that it reports.
 
-The log belongs to the loop all the while. What the compactor reads is sealed, and what it writes is nobody's until it
-is swapped in (`storage/segment_replacement.py`). If the log is cut, moved, deleted or no longer compacted meanwhile,
-the pass is given up: nothing more is swapped in, and the first dirty offset stays where it was. The next pass does it
-all again. Counterpart: LogCleaner.CleanerThread.cleanLog, and abortCleaning.
+The event loop keeps owning the log. The compactor reads only sealed segments, and its output is not part of the log
+until it is swapped in (`storage/segment_replacement.py`). If the log is truncated, moved, deleted or no longer
+compacted meanwhile, the pass is aborted: nothing more is swapped in, and the first dirty offset stays, so the next pass
+starts over. Counterpart: LogCleaner.CleanerThread.cleanLog, and abortCleaning.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 ABORT_CHECK_S: Final = 1.0
-"""How long a compactor may go on with a pass that nobody wants any more."""
+"""How long a compactor may continue with a pass that is no longer needed."""
 RETRY_S: Final = 1.0
-"""How long to wait before a step is tried again for which the disk had no room."""
+"""The delay before retrying a step that failed on a full disk."""
 
 
 class CleanerConfig(msgspec.Struct, frozen=True):
-    """What a pass may use."""
+    """The resource limits of a pass."""
 
     map_bytes: int
     map_load_factor: float
@@ -58,15 +58,15 @@ class CleanerPass:
         self._manager = manager
         self._log = replica.log
         self._directory = replica.log.directory
-        """Where the log lay when the pass began. It may get another name, and another log this one."""
+        """The log's directory when the pass began. The log may be renamed, and another log may take this name."""
         self._truncations = replica.log.truncations
         self._given_up: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._is_last = False
         self._lane = manager.executor.lane(f"{self._log.log_dir}:compaction")
 
     def give_up(self, *, for_good: bool = False) -> None:
-        """Has the pass end soon. What is being swapped in is swapped in, even where that has to wait for room on the
-        disk, unless the log is about to be closed: then that is left to `Log.close`, or to the next start."""
+        """Aborts the pass. A swap in progress completes, even if it must wait for disk space. If the log is about to
+        close, `Log.close` or the next start completes it instead."""
         self._is_last |= for_good
         if not self.is_given_up:
             self._given_up.set_result(None)
@@ -89,9 +89,9 @@ class CleanerPass:
         )
 
     async def run(self, cleaner_config: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
-        """Does the pass. `rate` tells how many bytes a second it may read and write now. Returns None if it was given
-        up. Raises CompactionFailed, and StorageError where the disk has failed. The compactor has ended unless there is
-        a result."""
+        """Runs the pass. `rate` returns the current I/O limit in bytes per second. Returns None if the pass was
+        aborted. Raises CompactionError, or StorageError if the disk has failed. Unless there is a result, the compactor
+        has been stopped."""
         result = None
         try:
             segments = await self.replica.change_log(self._claim_segments)
@@ -104,7 +104,7 @@ class CleanerPass:
         return result
 
     def _claim_segments(self) -> list[Segment]:
-        """Has retention leave the segments alone until the pass ends. Returns none if nobody wants the pass."""
+        """Protects the segments from retention until the pass ends. Returns none if the pass is no longer needed."""
         if not self._is_wanted:
             return []
         self._log.is_being_compacted = True
@@ -138,7 +138,7 @@ class CleanerPass:
         return result
 
     async def _next_report(self) -> Replacement | CompactionResult | None:
-        """Returns None if the pass has been given up."""
+        """Returns None if the pass was aborted."""
         report = asyncio.ensure_future(self.compactor.report())
         try:
             while self._is_wanted:
@@ -149,12 +149,12 @@ class CleanerPass:
         except CompactionError:
             if self._is_wanted:
                 raise
-            return None  # It may have read what was just cut off.
+            return None  # It may have read records that were just truncated.
         finally:
             report.cancel()
 
     async def _replace(self, old: Sequence[Segment], replacement: Replacement) -> None:
-        """Has the new segment take its place, unless the log has changed."""
+        """Swaps the new segment in, unless the log has changed."""
         log = self._log
         try:
             new = await self._lane.run(load_cleaned, log, replacement.base_offset, replacement.size)
@@ -183,7 +183,7 @@ class CleanerPass:
                 await asyncio.sleep(RETRY_S)
 
     async def _tidy_up(self) -> None:
-        """Ends the compactor, which may be in the middle of the pass, and removes what it leaves."""
+        """Stops the compactor, possibly in the middle of the pass, and removes its unfinished files."""
         await self.compactor.end()
         if self._log.replacement is None:
             with suppress(OSError):
@@ -198,7 +198,7 @@ def _job(
     bytes_per_second: float,
     now_ms: int,
 ) -> CompactionJob:
-    """Describes the pass, on an executor, for that looks at the files."""
+    """Builds the job. This reads files, so it runs on an executor."""
     end_offset, config = cleanable.end_offset, log.config
     # The owner may add producers meanwhile.
     producers = list(log.producer_state.producers.values())

@@ -1,13 +1,12 @@
-"""Which compacted logs of this broker are compacted when, and by how many compactors at a time.
+"""The log cleaner: decides which logs to compact, when, and with how many compactors.
 
-Every log.cleaner.backoff.ms, and after each pass, the cleaner looks for the log of which most is dirty, and begins with
-it if there is a compactor to spare. A look costs next to nothing where nothing has happened: what was found out about a
-log holds until its segments or its settings change, or time does it. What may wait for the disk is on executors. Then
-old segments go, of logs that are compacted and have more in their policy, or that were cut at their beginning.
+Every log.cleaner.backoff.ms, and after each pass, it picks the log with the highest dirty ratio and starts a pass if a
+compactor is free. Inspecting an unchanged log is almost free: the result is cached until the log's segments or settings
+change, or it expires. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted logs that
+also have the delete policy, or whose log start offset has advanced.
 
-A log with which a pass fails is uncleanable for a while. That is told once, with the cause; Kafka leaves such a log
-alone until the broker starts anew. Compactors are made when there is first something to do, and end when there was
-nothing for a minute.
+A log whose pass fails is uncleanable for a while, which is logged once with the cause; Kafka skips such a log until the
+broker restarts. Compactors start on demand and exit after a minute without work.
 
 Counterpart: LogCleaner, LogCleanerManager; KIP-58, KIP-354.
 """
@@ -41,28 +40,28 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 INSPECTED_AT_ONCE: Final = 64
-"""How many logs one executor call looks at."""
+"""The number of logs inspected per executor call."""
 INSPECTION_TTL_MS: Final = 60_000
-"""How long what was found out about a log with compaction lags holds at most."""
+"""The maximum age of a cached inspection, for a log with a compaction lag setting."""
 INSPECTION_TIME_RATIO: Final = 0.1
-"""How much of the time looks may take, however small log.cleaner.backoff.ms is."""
+"""The maximum fraction of time spent on inspections, however small log.cleaner.backoff.ms is."""
 REST_S_MAX: Final = 5.0
 IDLE_S: Final = 60.0
-"""How long a compactor waits for another pass."""
+"""How long an idle compactor is kept."""
 FIRST_PAUSE_S: Final = 60.0
 LONGEST_PAUSE_S: Final = 3600.0
-"""How long a log is left alone with which a pass has failed: first, and at most."""
+"""The initial and maximum backoff for a log whose pass has failed."""
 MAP_BYTES_MAX: Final = 2**31 - 1
 """The largest map of one compactor, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
-"""Of what is read, and of what is written. With less, each batch would be a read of its own."""
+"""For each of the read and write buffers. With less, every batch would need its own read."""
 
 
 class _Inspection:
-    """What a look has found out about a log, and what has to be the same for it to hold."""
+    """The result of inspecting a log, and the state for which it is valid."""
 
     def __init__(self, log: Log, now_ms: int) -> None:
-        """Looks at the log. This may read its files, so it belongs on an executor."""
+        """Inspects the log. This may read its files, so run it on an executor."""
         config = self._config = log.config
         self._segments = log.segments
         self._first_dirty_offset = log.first_dirty_offset
@@ -94,7 +93,7 @@ class _Inspection:
             and active.size > 0
             and active.time_waited_for_roll(now_ms, now_ms) > config.max_compaction_lag_ms
         )
-        """Whether the active segment has to make room for a new one, so that its records are compacted in time."""
+        """Whether the active segment must be rolled so that its records are compacted in time."""
         lags_ms = [INSPECTION_TTL_MS]
         lags_ms += [config.min_compaction_lag_ms // 10] if has_min_lag else []
         lags_ms += [config.max_compaction_lag_ms // 10] if has_max_lag else []
@@ -148,26 +147,26 @@ class LogCleaner:
         self._clock = manager.clock
         self.stats = CleanerStats(self._clock.wall_ms())
         self._found: dict[Replica, _Inspection] = {}
-        """What is known of the logs that are compacted."""
+        """The last inspection of each compacted log."""
         self._passes: dict[Replica, CleanerPass] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._failures: dict[Replica, _CleanerFailure] = {}
         self._idle: list[tuple[Compactor, float]] = []
         """Compactors without a pass, and since when."""
         self._compactor_failure: _CleanerFailure | None = None
-        """Why there are no compactors, if there are none."""
+        """Why no compactor can be started, if that is the case."""
         self._has_news = asyncio.Event()
         self._is_stopping = False
         self._task: asyncio.Task[None] | None = None
 
-    # From outside.
+    # Public interface.
 
     def start(self) -> None:
         if self._config.log_cleaner_enable:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="log cleaner")
 
     async def stop(self) -> None:
-        """Gives up all passes. What was being swapped in is swapped in when this returns."""
+        """Aborts all passes. Swaps in progress are complete when this returns."""
         self._is_stopping = True
         if self._task is not None:
             self._task.cancel()
@@ -184,7 +183,7 @@ class LogCleaner:
             await self._idle.pop()[0].end()
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Takes over changed settings. Where they change what a pass may use, all begin anew, as in Kafka."""
+        """Applies changed settings. If the resource limits change, all passes restart, as in Kafka."""
         before, self._config = self._config, layers.effective
         if _cleaner_config(before) != _cleaner_config(self._config):
             for each in self._passes.values():
@@ -210,7 +209,7 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """How many compactors have died of logs that nobody has been able to compact since."""
+        """The number of compactors that died on logs that have not been compacted since."""
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 
@@ -229,13 +228,13 @@ class LogCleaner:
                 logger.exception("looking for logs to compact failed")
             rest_s = min((self._clock.monotonic() - began_s) / INSPECTION_TIME_RATIO, REST_S_MAX)
             wait_s = max(self._config.log_cleaner_backoff_ms / 1000, rest_s)
-            # Not asyncio.wait_for: that may take no notice of being cancelled when there is news at the same time.
+            # Not asyncio.wait_for, which can swallow a cancellation that coincides with the event.
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(wait_s, IDLE_S) if self._idle else wait_s):
                     await self._has_news.wait()
 
     async def _clean_dirtiest(self) -> bool:
-        """Looks at the logs that are compacted, and begins a pass if one is worthwhile and may begin."""
+        """Inspects the compacted logs, and starts a pass if one is due and a compactor is free."""
         await self._refresh_inspections(self._clock.wall_ms())
         dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
@@ -254,7 +253,7 @@ class LogCleaner:
         if dirtiest is None or len(self._passes) >= self._config.log_cleaner_threads:
             return False
         if any(each.is_given_up for each in self._passes.values()):
-            return False  # It may still have more memory than there is for one now.
+            return False  # It may still use more memory than the current limit allows.
         if self._compactor_failure is not None and self._clock.monotonic() < self._compactor_failure.until_s:
             return False
         return self._begin(dirtiest[1], dirtiest[2])
@@ -268,7 +267,7 @@ class LogCleaner:
         return failure is None or self._clock.monotonic() >= failure.until_s
 
     async def _refresh_inspections(self, now_ms: int) -> None:
-        """Brings what is known of the logs up to date."""
+        """Refreshes outdated inspections."""
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
         turns = TimeSlicer(self._clock)
@@ -293,12 +292,12 @@ class LogCleaner:
         before, self._found = self._found, known
         self._failures = {replica: failure for replica, failure in self._failures.items() if replica in known}
         while before:
-            # Here may be the last who knows a replica that was deleted: its log is cleared away with it.
+            # This may be the last reference to a deleted replica, and dropping it frees the log.
             before.popitem()
             await turns.pause()
 
     async def _prepare(self, replica: Replica, found: _Inspection) -> None:
-        """Has a log do what makes more of it cleanable, for a later look."""
+        """Rolls or flushes a log, so that more of it is cleanable at a later inspection."""
         if found.is_roll_due and not replica.is_stopped:
             try:
                 await replica.change_log(lambda: replica.log.roll(self._clock.wall_ms()))
@@ -323,8 +322,8 @@ class LogCleaner:
     # Passes.
 
     def _begin(self, replica: Replica, looked: _Inspection) -> bool:
-        """Begins a pass. Returns False if what it would read has changed since the look: a pass may have ended, or a
-        truncation come."""
+        """Starts a pass. Returns False if its input has changed since the inspection, by another pass or a
+        truncation."""
         log, found = replica.log, looked.cleanable
         if not looked.is_still_there(log) or log.replacement is not None:
             return False
@@ -383,21 +382,21 @@ class LogCleaner:
         logger.log(level, "%s: %s. This is tried again in %d s, and then now and again", what, error, failure.pause_s)
 
     async def _end_idle(self) -> None:
-        """Ends compactors that had nothing to do for long, and forgets those that something has ended meanwhile."""
+        """Stops compactors that have been idle for long, and forgets dead ones."""
         now_s = self._clock.monotonic()
         old = [each for each in self._idle if each[0].is_gone or now_s - each[1] >= IDLE_S]
         self._idle = [each for each in self._idle if each not in old]
         for compactor, _ in old:
             await compactor.end()
 
-    # What passes may use.
+    # Resource limits.
 
     @property
     def _rate(self) -> float:
         return self._config.log_cleaner_io_max_bytes_per_second / max(len(self._passes), 1)
 
     def _share_rate(self) -> None:
-        """Tells the compactors how fast they may go, now that there are more or fewer."""
+        """Redistributes the I/O rate limit after the number of passes has changed."""
         for each in self._passes.values():
             each.compactor.limit(self._rate)
 
@@ -418,5 +417,5 @@ def _inspect_logs(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replic
         try:
             looks.append((replica, _Inspection(replica.log, now_ms)))
         except (OSError, ApiError, StorageError):
-            continue  # The log was closed or deleted meanwhile, or whoever reads it next will meet the same.
+            continue  # The log was closed or deleted meanwhile; otherwise its next reader gets the same error.
     return looks

@@ -1,4 +1,4 @@
-"""What the cleaner has found and done, for the metrics and the log of the node."""
+"""Statistics of the log cleaner, for metrics and logging."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ class CleanerStats:
     def __init__(self, now_ms: int) -> None:
         self.last_inspection_ms = now_ms
         self.dirty_ratio = 0.0
-        """The largest of all logs, as of the last look."""
+        """The maximum over all logs at the last inspection."""
         self.delay_ms = 0
-        """The longest for which any log has exceeded max.compaction.lag.ms, as of the last look."""
+        """The longest time by which a log exceeded max.compaction.lag.ms at the last inspection."""
         self._last: deque[CompactionStats] = deque()
-        """Those of the last passes, as many as there may be at a time."""
+        """The statistics of the latest passes, one per concurrent compactor."""
 
     def looked(self, now_ms: int, dirty_ratio: float, delay_ms: int) -> None:
         self.last_inspection_ms, self.dirty_ratio, self.delay_ms = now_ms, dirty_ratio, delay_ms
@@ -32,7 +32,7 @@ class CleanerStats:
 
     @property
     def recopied_ratio(self) -> float:
-        """How much of what was read was written again."""
+        """The ratio of bytes written to bytes read."""
         return sum(each.bytes_written for each in self._last) / max(sum(each.bytes_read for each in self._last), 1)
 
     @property
@@ -41,7 +41,7 @@ class CleanerStats:
 
 
 def describe_pass(cleanable: CleanableRange, result: CompactionResult) -> str:
-    """Tells of a finished pass in a line."""
+    """Summarizes a finished pass in one line."""
     stats = result.stats
     seconds = max(stats.seconds, 0.001)
     text = (

@@ -1,8 +1,8 @@
-"""Checkpoints of a log directory on demand: recovery points and log start offsets, for who wants them on disk now.
+"""Writes a log directory's checkpoints (recovery points and log start offsets) on demand.
 
-One is written at a time; those who ask meanwhile share the next. Without demand they are written from time to time
-(`maintenance.py`), which is soon enough for all that a recovery can find out by itself. Where the records begin that a
-client has deleted it cannot.
+One write runs at a time, and requests that arrive meanwhile share the next. Otherwise checkpoints are written
+periodically (`maintenance.py`). That is enough for anything that recovery can reconstruct, but not for a log start
+offset set by DeleteRecords.
 """
 
 from __future__ import annotations
@@ -23,12 +23,11 @@ class CheckpointWriter:
     def __init__(self, manager: ReplicaManager) -> None:
         self._manager = manager
         self._next: dict[str, Done | None] = {}
-        """The directories where a checkpoint is being written, each with the future of those who wait for the next
-        one."""
+        """The directories with a write in progress, each with the future of the next write, if one is requested."""
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
-        """Writes the checkpoints of the directory. The future is done when they say what is true now of `logs`, and
-        name no log that is gone, or when the directory has failed or has no room (`is_checkpoint_due`)."""
+        """Writes the directory's checkpoints. The future is done when they reflect the current state of `logs` and name
+        no deleted log, or when the directory has failed or is full (`is_checkpoint_due`)."""
         for log in logs:
             self._manager.directories.note(log)
         if log_dir not in self._next:
@@ -49,7 +48,7 @@ class CheckpointWriter:
             return
         self._next[log_dir] = None
         job = directories.begin_checkpoint(directory)
-        # Without news there may still be one on its way that says the same: to be waited for in the lane.
+        # Even without changes, an earlier write of the same data may be in progress, so wait for the lane.
         written = self._manager.run_in_order(log_dir, _nothing if job is None else job.run)
         written.add_done_callback(lambda _: self._written(log_dir, done))
 

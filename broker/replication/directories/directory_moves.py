@@ -1,18 +1,17 @@
-"""Moving replicas between the log directories of this broker (KIP-113).
+"""Moves replicas between the log directories of this broker (KIP-113).
 
-A move makes a *future* log in the other directory, under a name that ends in -future, and copies the partition there
-while it goes on being served. When next to nothing is missing, appends wait for a moment, as they do for a slow disk:
-the rest is copied, the old log gives up its name, which is synced, and the future log takes its place. The old log goes
-as a deleted topic's does. What was copied is synced before that, so a move makes nothing less durable. The loop waits
-for none of this.
+A move creates a *future* log in the target directory, with a name ending in -future, and copies the partition while it
+stays in service. When the copy has almost caught up, appends pause briefly, as for a slow disk: the rest is copied, the
+old log is renamed, the rename is synced, and the future log takes its name. The old log is then deleted. The copy is
+synced first, so a move never reduces durability. None of this blocks the event loop.
 
-A node that stops or dies in the middle goes on with the copy at its next start. If it dies between the two renames of
-the last step, so that there is a future log and no other, the future log is complete, and is taken (`adopt`).
+A node that stops or crashes during a move resumes it at the next start. If it crashes between the two renames, only the
+future log exists; it is complete, and is adopted (`adopt`).
 
-A quota limits how many bytes a second are copied (`throttles.py`).
+A quota limits the bytes copied per second (`throttles.py`).
 
-A future log belongs to its move until it has taken the place of the other. Counterpart:
-ReplicaAlterLogDirsManager and its thread, Partition.maybeReplaceCurrentWithFutureReplica, LogManager.
+The move owns the future log until it replaces the old one. Counterpart: ReplicaAlterLogDirsManager and its thread,
+Partition.maybeReplaceCurrentWithFutureReplica, LogManager.
 """
 
 from __future__ import annotations
@@ -39,15 +38,15 @@ logger = logging.getLogger(__name__)
 
 COPY_BYTES: Final = 1024 * 1024
 COPIES_PER_ROUND: Final = 16
-"""How often the thread copies before it looks whether the move is still wanted."""
+"""The number of copies between checks that the move is still wanted."""
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
-"""How much is copied while nothing can be written, which takes a few milliseconds."""
+"""The most bytes copied while appends are paused, which takes a few milliseconds."""
 PREFERRED_MAX: Final = 10_000
 """How many partitions that are not here yet have their directory remembered. Beyond that the oldest are forgotten."""
 RETRY_S: Final = 1.0
 
 AssignDirectory = Callable[[Uuid, int, Uuid], None]
-"""Is told (topic id, partition, directory id) when a replica lies in another directory."""
+"""Called with (topic id, partition, directory id) when a replica has moved to another directory."""
 
 
 class _CopyStatus(Enum):
@@ -93,13 +92,14 @@ class DirectoryMoves:
     def __contains__(self, topic_partition: TopicPartition) -> bool:
         return topic_partition in self._moves
 
-    # Asking.
+    # Requests.
 
     def move(self, topic_partition: TopicPartition, path: str) -> None:
-        """Has the partition lie in the directory `path`. That begins a move, or turns or ends the one under way.
+        """Assigns the partition to the directory `path`. This starts a move, or redirects or cancels the current one.
 
-        Raises ApiError if that cannot be. A partition that is not here yet will be made there, and the error is
-        REPLICA_NOT_AVAILABLE."""
+        Raises ApiError if that is impossible. A partition that is not here yet will be created there, and the error is
+        REPLICA_NOT_AVAILABLE.
+        """
         self._check_target(topic_partition, path)
         manager = self._manager
         replica = manager.find(*topic_partition)
@@ -152,10 +152,12 @@ class DirectoryMoves:
             self._begin(move)
 
     def adopt(self, topic_partition: TopicPartition, topic_id: Uuid, assigned: Uuid | None) -> Log | None:
-        """Makes a future log the log of a partition that has no other, since the last step of its move was cut short.
+        """Adopts the future log of a partition that has no other log, because the last step of its move was
+        interrupted.
 
-        Returns None if there is no such future log, and while the other log may yet exist: in a directory that is
-        offline, or in one that this node no longer has, as the metadata has `assigned` the partition."""
+        Returns None if there is no future log, or if the other log may still exist: in an offline directory, or in the
+        `assigned` directory if this node no longer has it.
+        """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)
         if future is None or future.topic_id != topic_id or directories.offline:
@@ -167,7 +169,7 @@ class DirectoryMoves:
         return future
 
     def drop_strays(self) -> None:
-        """Sets future logs aside whose partitions are not this broker's."""
+        """Marks future logs as stray if their partitions are not assigned to this broker."""
         manager = self._manager
         for topic_partition, future in list(self._directories.future_logs.items()):
             if manager.find(*topic_partition) is None and manager.offline_topic_id(topic_partition) is None:
@@ -224,7 +226,7 @@ class DirectoryMoves:
             return False
 
     async def _advance(self, move: _Move) -> bool:
-        """Takes one turn at copying. Returns True when the future log is in its place."""
+        """Runs one round of copying. Returns True once the future log has replaced the old one."""
         manager, replica = self._manager, move.replica
         quota = manager.quotas.moves
         wait_s = quota.wait_s
@@ -251,8 +253,8 @@ class DirectoryMoves:
         return await self._finish(move, move.future)
 
     async def _advance_start(self, move: _Move) -> bool:
-        """Has the copy begin where the log begins by now, and stores that: records that were deleted meanwhile must not
-        be back after a crash. Returns whether anything changed."""
+        """Advances the copy's log start offset to that of the log and persists it, so that deleted records do not
+        return after a crash. Returns whether it changed."""
         current, future, directory = move.replica.log, move.future, self._directories.directories[move.path]
         assert future is not None
         future.update_high_watermark(current.high_watermark)
@@ -282,8 +284,8 @@ class DirectoryMoves:
         return future
 
     def _finish(self, move: _Move, future: Log) -> asyncio.Future[bool]:
-        """Copies what is missing, if that is little, and replaces the log. Nothing is written meanwhile. The result is
-        False if it has to be tried again."""
+        """Copies the remainder, if it is small, and replaces the log while appends are paused. The result is False if
+        this must be retried."""
         finished: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         replica, now_ms = move.replica, self._manager.clock.wall_ms()
         epoch, is_synced = replica.state.leader_epoch, replica.settings.is_synced
@@ -306,7 +308,7 @@ class DirectoryMoves:
         return finished
 
     def _replace(self, replica: Replica, future: Log, finished: asyncio.Future[bool]) -> None:
-        """Lets the future log take the place of the other, as soon as it is on disk that this one has made room."""
+        """Replaces the old log with the future log as soon as the old log's rename is durable."""
         directories, current, name = self._directories, replica.log, replica.topic_partition
         future.update_config(current.config)
         sync = directories.make_room_for_future(name)
@@ -318,11 +320,11 @@ class DirectoryMoves:
                 finished.set_exception(error)
 
         replica.run_alone(sync, synced)
-        # Now, so that whoever reads the old log on another thread and fails is not taken for a sign of a bad disk.
+        # Switch now, so that a failed read of the old log on another thread is not mistaken for a disk failure.
         replica.replace_log(future)
 
     def _complete_replacement(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
-        """Ends the move, now that `current` has made room. `failure` is why its directory could not be synced."""
+        """Completes the move after `current` was renamed. `failure` is the error from syncing its directory, if any."""
         directories, name = self._directories, replica.topic_partition
         if isinstance(failure, StorageError) and not isinstance(failure, TransientStorageError):
             self._manager.storage_failed(failure)
@@ -353,8 +355,8 @@ class DirectoryMoves:
             self._delete(name)
 
     def _set_aside(self, future: Log) -> None:
-        """Keeps the future log under another name, for it may be the only copy there is: the node may have died as the
-        old log made room for it."""
+        """Keeps the future log under a stray name, because it may be the only copy: the node may have crashed right
+        after renaming the old log."""
         logger.warning("%s belongs to no partition of this broker; it is set aside", future.directory)
         self._remove(self._directories.mark_stray, future.topic_partition)
 
@@ -379,7 +381,7 @@ class DirectoryMoves:
 
 
 def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_CopyStatus, int]:
-    """Copies a limited number of times. Returns how the turn ended, and how many bytes were copied."""
+    """Runs a limited number of copies. Returns the status and the number of bytes copied."""
     if _has_diverged(current, future):
         return _CopyStatus.PARTED, 0
     total = 0
@@ -392,25 +394,24 @@ def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies
         else:
             return _CopyStatus.MORE, total
         future.flush(now_ms)
-        # What came while it was synced, so that little is left for the time when nothing can be written.
+        # Copy the records appended during the sync, to keep the final pause short.
         total += _copy(current, future, leader_epoch, now_ms, COPY_BYTES)
     except ApiError as error:
         if error.code != ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
-        return _CopyStatus.MORE, total  # The beginning was deleted on the way to it.
+        return _CopyStatus.MORE, total  # The start of the log was deleted meanwhile.
     return _CopyStatus.CAUGHT_UP, total
 
 
 def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_synced: bool) -> tuple[bool, int]:
-    """Copies what is missing, while nothing is written. Returns whether the copy is whole now, and how many bytes there
-    were."""
+    """Copies the remainder while appends are paused. Returns whether the copy is complete, and the number of bytes."""
     if _has_diverged(current, future):
         return False, 0
     size = _copy(current, future, leader_epoch, now_ms, LAST_BYTES_MAX)
     if future.log_end_offset < current.log_end_offset or future.log_start_offset < current.log_start_offset:
         return False, size
     if is_synced and future.recovery_point < current.recovery_point:
-        # What was acknowledged as synced must be. It is the little that came since the last turn.
+        # Records acknowledged as synced must stay so. Only the few since the last round are unsynced.
         future.flush(now_ms)
     for entry in current.leader_epochs.entries:
         if entry.epoch > future.leader_epochs.latest:

@@ -1,12 +1,11 @@
-"""Log directories whose writes are slow: which they are, and the thread that works on the logs of one instead of the
-loop.
+"""Detects slow log directories, and moves their writes from the event loop to a thread.
 
-Normally an append costs some microseconds in the page cache, and a hop to a thread would cost more. But beside a
-sync, or on a disk that hangs, the same write takes milliseconds, and everything else on the loop with it.
-`SlowDirectories` notices that, and for as long as it lasts `DirectoryThread` does what changes the logs there. One hop
-serves all that came in a turn of the loop, or while the thread was at work, whatever partition it is for.
+An append normally takes microseconds in the page cache, less than a hop to a thread. But during a sync, or on a hung
+disk, the same write takes milliseconds and stalls the whole loop. `SlowDirectories` detects this, and while it lasts
+`DirectoryThread` performs all changes to that directory's logs. One hop serves all work, for any partition, that
+arrived in one loop iteration or while the thread was busy.
 
-Counterpart: none; Kafka's request threads wait for the disk one by one.
+Kafka has no counterpart: its request threads block on the disk.
 """
 
 from __future__ import annotations
@@ -24,17 +23,18 @@ SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_S: Final = 5.0
 """How long a directory counts as slow after its last slow write."""
 STRETCH_S: Final = 0.005
-"""How long the thread works before it tells the loop what is done."""
+"""How long the thread works before it reports results to the event loop."""
 
 Starved: TypeAlias = Callable[[], float]
-"""Tells for how many seconds this thread has been ready to run and had no processor."""
+"""Returns the seconds that this thread has spent waiting for a CPU."""
 
 
 class SlowDirectories:
     """Knows which log directories are slow.
 
     A write that takes long makes its directory suspect. Another such write makes it slow, if the thread waited for the
-    disk and not for a processor."""
+    disk and not for a CPU.
+    """
 
     def __init__(self, clock: Clock, starved: Starved) -> None:
         self._clock = clock
@@ -44,8 +44,8 @@ class SlowDirectories:
         self.slow: dict[str, float] = {}
 
     def before_write(self, log_dir: str) -> tuple[float, float]:
-        """Returns what `after_write` needs to know on the same thread: the time, and for how long the thread has had no
-        processor until now, or -1 where that does not matter."""
+        """Returns the state for `after_write` on the same thread: the time, and the thread's CPU wait so far, or -1 if
+        that is not needed."""
         before_s = self._clock.monotonic()
         if self.suspects and _is_until(self.suspects, log_dir, before_s):
             return before_s, self._starved()
@@ -79,7 +79,7 @@ def _is_until(until: dict[str, float], log_dir: str, now_s: float) -> bool:
 
 
 class WorkResult(NamedTuple):
-    """What work on a directory's thread returned, or the error that it raised."""
+    """The return value or exception of work on a directory's thread."""
 
     value: Any
     error: Exception | None
@@ -103,8 +103,7 @@ class DirectoryThread:
         self._is_busy = False
 
     def run(self, do: Callable[[], Any], done: Callable[[WorkResult | None], None]) -> None:
-        """Does the work, and tells `done` on the loop what came of it. None means that the work has not been done and
-        never will."""
+        """Runs the work, and calls `done` on the event loop with its result. None means that the work never ran."""
         self._waiting.append(_Work(do, done))
         if not self._is_busy:
             self._is_busy = True
@@ -121,8 +120,8 @@ class DirectoryThread:
         self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._done)
 
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
-        """Does as much work as fits into a stretch, on the thread. Returns the outcomes, and when the last slow write
-        was, or 0."""
+        """Runs work on the thread for up to STRETCH_S. Returns the results, and the time of the last slow write or
+        0."""
         outcomes: list[WorkResult] = []
         slow_s = 0.0
         now_s = self._clock.monotonic()

@@ -1,9 +1,8 @@
-"""Appends of one replica while its log directory is slow (slow_directories.py): on the directory's own thread, in
-order, a few at a time.
+"""Queues a replica's appends while its log directory is slow (slow_directories.py), and writes them in order on the
+directory's thread, a few at a time.
 
-While a write is under way, the log belongs to that thread: whatever else changes it on the loop waits for the end of
-the write (`when_idle`). Reads go on as always. Other work that may take long, such as truncating, has the log in the
-same way (`run`).
+During a write that thread owns the log, so other changes on the event loop wait for it (`when_idle`). Reads continue as
+usual. Other slow operations, such as truncation, take the log in the same way (`run`).
 """
 
 from __future__ import annotations
@@ -81,8 +80,7 @@ class WriteQueue:
         guard: VerificationGuard | None = None,
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> asyncio.Future[AppendResult]:
-        """Queues the batch, whose place in the order is thereby taken. The future tells of the append what
-        `Replica.append` would."""
+        """Queues the batch, which fixes its order. The future has the same result as `Replica.append`."""
         future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
         self._pending.append(_Write(batch, acks, now_ms, origin, guard, transaction_version, future))
         if not self.is_writing:
@@ -101,8 +99,8 @@ class WriteQueue:
             work()
 
     def run(self, work: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
-        """Does the work on the directory's thread as soon as no write is under way. The log belongs to the work
-        meanwhile, and `done` is told what came of it before anything else gets the log."""
+        """Runs the work on the directory's thread once no write is in progress, with exclusive use of the log. `done`
+        gets the result before anything else can use the log."""
 
         def start() -> None:
             self.is_writing = True
@@ -120,7 +118,7 @@ class WriteQueue:
         self.when_idle(start)
 
     def _notify_replica(self) -> None:
-        """Has everything follow the log that waited for it, unless other work has the log by now and will do so."""
+        """Notifies the replica that the log has grown, unless other work now holds the log and will do so."""
         if self._replica.is_stopped or self.is_writing:
             return
         if self._has_grown:
@@ -130,7 +128,7 @@ class WriteQueue:
             self._replica.advance_high_watermark()  # A follower's fetch would have moved it meanwhile.
 
     def _start_next(self) -> None:
-        """Gives the log to whoever is next: first to work that waits for an idle log, then to the writes."""
+        """Passes the log on: first to work that waits for an idle log, then to the queued writes."""
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
         if self._replica.is_stopped:
@@ -160,7 +158,7 @@ class WriteQueue:
                 self._replica.check_first(write.batch, write.origin)
             except ApiError as error:
                 if writes and error.code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
-                    # What has to come first may be among those that are about to be written.
+                    # The batch that must precede it may be among those about to be written.
                     self._pending.appendleft(write)
                     break
                 self._fail(write, error)
@@ -169,8 +167,8 @@ class WriteQueue:
         return writes
 
     def _write(self, writes: list[_Write], leader_epoch: int) -> None:
-        """Writes the batches, on the directory's thread. After one that found no room, or met an error, no other is
-        tried: a smaller batch might be written, and its producer would take the one before it for written too."""
+        """Writes the batches on the directory's thread. Stops at the first error, including a full disk: if a smaller
+        later batch succeeded, its producer would assume that the earlier one did too."""
         log = self._replica.log
         failure: Exception | None = None
         for write in writes:
@@ -218,8 +216,8 @@ class WriteQueue:
         self._start_next()
 
     def _fail(self, write: _Write, error: Exception) -> None:
-        """Refuses a write. The refusal is remembered at once, since the next batch in the queue may be written before
-        anybody awaits the future."""
+        """Rejects a write. The rejection is recorded immediately, because the next queued batch may be written before
+        the future is awaited."""
         code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
         self._replica.refused(write.batch, write.origin, code)
         if not write.future.done():

@@ -1,9 +1,9 @@
-"""Following: fetching from leaders, and cutting a log where it has parted from the leader's.
+"""The follower side of replication: fetching from leaders, and truncating a log that has diverged.
 
-`state_machine.py` is the whole decision, pure. `replica_fetcher.py` does it, over one connection for each leader.
-`fetchers.py` starts and ends the loops.
+`state_machine.py` makes all decisions and is pure. `replica_fetcher.py` executes them, over one connection per leader.
+`fetchers.py` starts and stops the fetchers.
 
-The next fetch offset of a follower is its acknowledgement. With `flush.messages=1` it waits for the sync of its own
-appends. A follower that has everything costs nothing: it rests at the leader until something changes
+A follower's next fetch offset is its acknowledgement. With `flush.messages=1` it first waits for the sync of its
+appends. A caught-up follower costs nothing: the leader skips its partition until something changes
 (`broker/replication/leader/caught_up.py`).
 """

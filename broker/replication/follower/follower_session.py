@@ -1,8 +1,8 @@
-"""A follower's end of a fetch session (KIP-227): what the leader has been told to fetch, and what of it has changed.
+"""The follower's side of a fetch session (KIP-227): tracks the partitions that the leader knows, and changes to them.
 
-The first request is full and asks for a session; those after it name only what changed and what is to be forgotten. A
-request whose answer never came, or an answer that does not fit, leaves the two ends apart: then the next request is
-full again, and names the old session so that the leader gives it up. Pure. Counterpart: FetchSessionHandler.
+The first request is full and asks for a session; later ones list only changed and forgotten partitions. After a lost or
+inconsistent response the two sides may differ, so the next request is full again, and names the old session for the
+leader to close. Pure. Counterpart: FetchSessionHandler.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _FORGOTTEN_BY_LEADER: Final = frozenset({ErrorCode.FETCH_SESSION_ID_NOT_FOUND})
 
 
 class PartitionRequest(NamedTuple):
-    """What the leader was last asked for a partition."""
+    """The fetch parameters last sent for a partition."""
 
     offset: int
     leader_epoch: int
@@ -37,7 +37,7 @@ class FollowerSession:
         self._id = NO_SESSION
         self._epoch = INITIAL_EPOCH
         self.is_refused = False
-        """Whether the leader had no room for a session the last time."""
+        """Whether the leader's session cache was full at the last request."""
         self.asked: dict[FetchKey, PartitionRequest] = {}
         """Everything that the leader fetches for this session, as of the last request."""
 
@@ -77,7 +77,7 @@ class FollowerSession:
                 self._id = NO_SESSION
             return code
         self._id = response.session_id
-        # Without a session the leader had no room for one; it is asked again with every request.
+        # No session means that the leader's cache was full. Every further request asks again.
         self.is_refused = response.session_id == NO_SESSION
         self._epoch = INITIAL_EPOCH if self.is_refused else next_epoch(self._epoch)
         return code

@@ -1,4 +1,4 @@
-"""Connections of a follower's fetchers to the brokers that lead: what the configuration says of them.
+"""Creates the replica fetchers' connections to leaders, from the configuration.
 
 Counterpart: BrokerBlockingSender, and the parts of RemoteLeaderEndPoint that read the configuration.
 """

@@ -1,9 +1,8 @@
-"""Where the logs of followers begin, as far as the leader may be told.
+"""Makes a follower's log start offset durable before it is reported to the leader.
 
-A follower learns from its leader that records were deleted, and the deletion is answered once all replicas have said
-that theirs begin there, too. What has been said must be so after a crash: where the beginning lies within a segment, it
-is told once a checkpoint on disk has it, as the leader's own is before the answer. Other than here, Apache Kafka's
-followers tell at once, and write within the minute (log.flush.start.offset.checkpoint.interval.ms).
+DeleteRecords completes once all replicas have reported the new log start offset, so a report must survive a crash. An
+offset inside a segment is reported only after it is checkpointed, as the leader's own is before the response. Apache
+Kafka's followers report immediately and checkpoint within a minute (log.flush.start.offset.checkpoint.interval.ms).
 """
 
 from __future__ import annotations
@@ -22,15 +21,14 @@ class FollowerStartOffsets:
     def __init__(self, manager: ReplicaManager) -> None:
         self._manager = manager
         self._told: dict[Replica, int] = {}
-        """What leaders go on being told of logs whose beginning has moved and is not on disk yet."""
+        """The old offset that is still reported, for logs whose new start offset is not on disk yet."""
 
     def told(self, replica: Replica) -> int:
         start_offset = replica.log.log_start_offset
         return min(self._told.get(replica, start_offset), start_offset)
 
     def moved(self, replica: Replica, before: int) -> None:
-        """Has the new beginning of the replica's log stored before the leader is told. The log began at `before` until
-        now."""
+        """Checkpoints the replica's new log start offset. Until that is done, `before` is reported."""
         if replica.log.log_start_offset > replica.log.segments[0].base_offset:
             self._told.setdefault(replica, before)
             self._write(replica)

@@ -1,20 +1,19 @@
-"""What a follower fetches from one leader, and what becomes of the answers: a state machine for each partition.
+"""The follower's state machine for each partition that it fetches from one leader.
 
-    FETCHING        reads on from the log's end; a request names it only if something about it has changed
-    OUT_OF_RANGE    the leader does not have that offset: where its log begins and ends is to be asked
-    TRUNCATING      what the leader does not have is to be cut off (`cut`), then fetching goes on
-    FENCED          the leader is of an epoch that the metadata here does not know yet: waits to be added anew
+    FETCHING        fetches from the log end offset; a request lists the partition only if it has changed
+    OUT_OF_RANGE    the leader lacks that offset, so its log start and end offsets must be looked up
+    TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
+    FENCED          the leader's epoch is newer than this node's metadata; waits to be added again
 
-Pure: no I/O, no clock. Whoever drives it asks in turn for what is to be cut (`cuts`), asked (`look_ups`) and fetched
-(`next_fetch`), does it, and says how it went. An answer counts only for a partition that is as it was when it was asked
-for. After an error a partition pauses, at first for a moment, for most errors only mean that one of the two brokers has
-newer metadata; then for twice as long each time. One that is not in sync pauses, too, while replication is throttled.
+Pure: no I/O, no clock. The driver asks for truncations (`cuts`), offset lookups (`look_ups`) and the next fetch
+(`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not changed
+since the request. After an error a partition backs off exponentially, starting briefly, because most errors only mean
+that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
 
-Truncation (KIP-101, KIP-279): with each fetch goes the epoch of the last record; where the leader had other records
-after it, the answer is the last epoch and offset that it has in common at most, and the follower cuts its log to what
-both have of that, and asks again with its last epoch then, until there is no difference. A follower counts only what
-`own_end_offset` says: with flush.messages=1 it does not fetch past what it has synced, for asking for an offset tells
-the leader that all below is safe here.
+Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. If the logs have diverged, the leader
+returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
+with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
+a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
 """
@@ -35,12 +34,12 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""How many partitions one request names, if the leader keeps a session. Neither of the two is to be busy for long with
-the thousands that an election brings; the next request, which follows at once, names more."""
+"""The most partitions listed in one request of a session, so that the thousands of an election block neither broker for
+long. The next request follows immediately with more."""
 
 
 class FollowerLog(Protocol):
-    """What is needed here of a `storage.log.Log`."""
+    """The part of `storage.log.Log` that the state machine needs."""
 
     @property
     def log_start_offset(self) -> int: ...
@@ -61,7 +60,7 @@ class FollowerLog(Protocol):
 
 
 class Follower(Protocol):
-    """What is needed here of a `Replica`."""
+    """The part of `Replica` that the state machine needs."""
 
     @property
     def topic_partition(self) -> TopicPartition: ...
@@ -80,7 +79,7 @@ class Follower(Protocol):
 
 
 class FollowerQuota(Protocol):
-    """What is needed here of a `ReplicationQuota`."""
+    """The part of `ReplicationQuota` that the state machine needs."""
 
     @property
     def wait_s(self) -> float: ...
@@ -96,7 +95,7 @@ class FetchPhase(Enum):
 
 
 class Truncation(NamedTuple):
-    """A truncation of the log to `offset`. With `is_whole` all of the log goes, and it goes on at `offset`."""
+    """A truncation of the log to `offset`. With `is_whole` the log is emptied and restarts at `offset`."""
 
     offset: int
     is_whole: bool = False
@@ -139,7 +138,7 @@ class FetchState:
         return f"<{self.replica.topic_partition} {self.phase.name} at {self.offset} in epoch {self.leader_epoch}>"
 
     def resume(self) -> None:
-        """Has the next fetch begin where the log ends now."""
+        """Resumes fetching from the current log end offset."""
         log = self.replica.log
         self.phase, self.cut = FetchPhase.FETCHING, None
         self.offset = log.log_end_offset
@@ -176,11 +175,11 @@ class FetcherStateMachine:
         self._states: dict[FetchKey, FetchState] = {}
         """The partitions in the order in which they are fetched: those that returned records last come last."""
         self._changed: dict[FetchKey, None] = {}
-        """Partitions of which the leader has to be told something."""
+        """Partitions that the next request must list."""
         self._pausing: dict[FetchKey, None] = {}
         self._unsynced: dict[FetchKey, None] = {}
         self._needing_recovery: dict[FetchKey, None] = {}
-        """Partitions whose logs have to be cut, or whose offsets the leader has to be asked for."""
+        """Partitions that need a truncation or an offset lookup."""
         self._lagging: dict[FetchKey, None] = {}
         """Partitions that a quota may hold back."""
         self.session = FollowerSession()
@@ -219,7 +218,7 @@ class FetcherStateMachine:
         if state.phase in (FetchPhase.TRUNCATING, FetchPhase.OUT_OF_RANGE):
             self._needing_recovery[state.key] = None
 
-    # What to do.
+    # Next actions.
 
     def cuts(self, now_s: float) -> list[FetchState]:
         return self._states_in_phase(FetchPhase.TRUNCATING, now_s)
@@ -247,7 +246,7 @@ class FetcherStateMachine:
         return True
 
     def start_moved(self, key: FetchKey) -> bool:
-        """Has the leader be told anew where the log begins. Returns False if the partition is not fetched here."""
+        """Reports the log start offset in the next request. Returns False if the partition is not fetched here."""
         if key not in self._states:
             return False
         self._changed[key] = None
@@ -255,7 +254,7 @@ class FetcherStateMachine:
 
     @property
     def has_news(self) -> bool:
-        """Whether there is anything to tell the leader of a partition that does not pause."""
+        """Whether a partition that is not paused has a change to send to the leader."""
         return any(key in self._states and key not in self._pausing for key in self._changed)
 
     def next_due_s(self) -> float | None:
@@ -269,7 +268,7 @@ class FetcherStateMachine:
         is_full = self.session.is_full
         wanted: dict[FetchKey, PartitionRequest] = {}
         forgotten: list[FetchKey] = []
-        # A leader without room for a session fetches only what each request names.
+        # Without a session, the leader fetches only the partitions that each request lists.
         most = len(self._states) if self.session.is_refused else NAMED_AT_ONCE
         keys = iter(list(self._states if is_full else self._changed))
         for key in keys:
@@ -286,7 +285,7 @@ class FetcherStateMachine:
                 return None
         elif not wanted:
             return None
-        self._changed = dict.fromkeys(keys)  # Those that there was no room for.
+        self._changed = dict.fromkeys(keys)  # The partitions that did not fit.
         return self.session.begin(wanted, forgotten)
 
     def _end_pauses(self, now_s: float) -> None:
@@ -295,8 +294,7 @@ class FetcherStateMachine:
             self._changed[key] = None
 
     def _hold_back(self, now_s: float) -> None:
-        """Has throttled partitions pause until the quota has room for more. They are left out of the session
-        meanwhile."""
+        """Pauses throttled partitions until the quota allows more. They leave the session meanwhile."""
         if self._throttle is None or not self._lagging:
             return
         wait_s = self._throttle.wait_s
@@ -328,7 +326,7 @@ class FetcherStateMachine:
         start_offset = state.replica.reported_log_start_offset
         return PartitionRequest(state.offset, state.leader_epoch, state.last_fetched_epoch, start_offset, max_bytes)
 
-    # What came of it.
+    # Results.
 
     def failed(self) -> None:
         """Takes note that the request got no answer."""
@@ -375,8 +373,8 @@ class FetcherStateMachine:
         return FetchAction.LEFT
 
     def appended(self, state: FetchState, high_watermark: int, now_s: float, *, is_cut_short: bool = False) -> None:
-        """Takes note that what came is in the log. `is_cut_short` means that there were records, and that none could be
-        used yet."""
+        """Records that the fetched data is in the log. `is_cut_short` means that there were records but none was usable
+        yet."""
         if not self.is_current(state):
             return
         log = state.replica.log
@@ -403,9 +401,9 @@ class FetcherStateMachine:
             self._lagging.pop(state.key, None)
 
     def overlapped(self, state: FetchState, first_offset: int) -> None:
-        """Has the log cut, since the leader's batch begins before its end. That happens at the beginning of a log whose
-        first records were deleted, and after a truncation into a batch. What this log has of the batch gives way to all
-        of it."""
+        """Schedules a truncation, because the leader's batch starts before this log's end. That happens at the start of
+        a log whose first records were deleted, and after a truncation inside a batch. The whole batch replaces the part
+        in this log."""
         if self.is_current(state):
             log = state.replica.log
             state.truncate(Truncation(first_offset, is_whole=log.log_start_offset == log.log_end_offset))
@@ -419,7 +417,7 @@ class FetcherStateMachine:
             self._touch(state)
 
     def looked_up(self, state: FetchState, log_start_offset: int, log_end_offset: int, now_s: float) -> None:
-        """Decides how to go on, now that it is known where the leader's log begins and ends."""
+        """Chooses the next step, given the leader's log start and end offsets."""
         if not self.is_current(state) or state.phase is not FetchPhase.OUT_OF_RANGE:
             return
         self._needing_recovery.pop(state.key, None)
@@ -444,7 +442,7 @@ class FetcherStateMachine:
                 self.pause(state, now_s)
 
     def pause(self, state: FetchState, now_s: float) -> None:
-        """Leaves the partition alone for a while after an error."""
+        """Backs off from the partition after an error."""
         if self.is_current(state):
             state.ready_s = now_s + backoff_s(state.failures, self._backoff_max_s)
             state.failures += 1
@@ -458,15 +456,15 @@ def backoff_s(failures: int, max_s: float) -> float:
 
 
 def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
-    """Returns where to cut the log. The leader has said that `epoch` is its last one up to the epoch it was asked with,
-    and that this epoch ends there at `end_offset`."""
+    """Returns the truncation point. According to the leader, `epoch` is its last epoch at or below the requested one,
+    and ends at `end_offset`."""
     if end_offset < 0:
         return Truncation(log.high_watermark)
     own = log.end_offset_for_epoch(epoch)
     if own.offset < 0:
-        # No epochs are known here that early; the leader's word is all there is.
+        # This log has no epoch that early, so rely on the leader.
         return Truncation(min(end_offset, log.log_end_offset))
     if own.epoch != epoch:
-        # Not an epoch of this log: what it has of earlier ones may yet differ, which the next answer will tell.
+        # This log lacks that epoch. Its earlier epochs may still differ, which the next response will show.
         return Truncation(min(own.offset, log.log_end_offset))
     return Truncation(min(own.offset, end_offset, log.log_end_offset))

@@ -1,9 +1,8 @@
-"""Leading: fetches and their sessions, waiting requests, and the in-sync replicas.
+"""The leader side of replication: fetches and their sessions, delayed requests, and ISR changes.
 
-The leader proposes changes of the in-sync replicas (`isr_changes.py`), and the controller decides. Until it has
-answered, the high watermark waits for every replica that may be in the set. A replica that was put out is not waited
-for until it has caught up again.
+The leader proposes ISR changes (`isr_changes.py`), and the controller decides. Until it responds, the high watermark
+waits for every replica that may be in the ISR. A removed replica is not waited for until it has caught up again.
 
-If a batch was refused for a reason that passes, later batches of its producer are refused as well until it has come
-again (`rejected_batches.py`). Otherwise a new producer would lose its first batch: Kafka takes the later ones.
+After a batch is rejected with a transient error, its producer's later batches are rejected too until it is resent
+(`rejected_batches.py`). Kafka accepts them, so a new producer can lose its first batch.
 """

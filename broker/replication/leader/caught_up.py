@@ -1,11 +1,10 @@
-"""Partitions of which a follower has all there is, and knows it: they rest, and no fetch looks at them until something
-changes there.
+"""Skips caught-up partitions in follower fetches: they *rest* until something changes.
 
-Most partitions are like this most of the time, and a follower may fetch thousands. So what a fetch costs goes by what
-has happened since the last one, at the follower (KIP-227) and here.
+Most partitions are caught up most of the time, and a follower may fetch thousands. So the cost of a fetch depends only
+on the changes since the last one, both at the follower (KIP-227) and here.
 
-A fetch notes nothing at partitions that rest. `note_fetches` makes up for it, when they wake and when somebody asks.
-Counterpart: none; Kafka reads all partitions of the session with each fetch.
+A fetch does not update the follower state of resting partitions. `note_fetches` does that lazily, when they wake or the
+state is needed. Kafka has no counterpart: it reads all partitions of the session on every fetch.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ class CaughtUpFollower:
 
     @property
     def knows_all(self) -> bool:
-        """Whether the follower has nothing more to hear of the partition until something changes."""
+        """Whether the follower is fully up to date on the partition."""
         replica, partition = self.replica, self.partition
         log = replica.log
         return (
@@ -53,13 +52,13 @@ class CaughtUpFollower:
     def rest(self, session: FetchSession) -> None:
         for each in list(self.replica.resting):
             if each.follower is self.follower:
-                each.wake()  # In a session that the follower never heard of, or has given up.
+                each.wake()  # It rests in a session that the follower never received, or has abandoned.
         self._session, self._fetches = session, session.fetches
         del session.awake[self.partition.key]
         self.replica.resting[self] = None
 
     def wake(self) -> None:
-        """Has the next fetch look at the partition, and the one that waits now."""
+        """Includes the partition in the next fetch, and in the one that is waiting now."""
         session = self._session
         assert session is not None
         self.leave()
@@ -73,8 +72,7 @@ class CaughtUpFollower:
         del self.replica.resting[self]
 
     def note_fetches(self) -> None:
-        """Notes the fetches since the last note: each has asked for the partition, and found the follower at its
-        end."""
+        """Records the fetches since the last call, each of which found the follower at the log end offset."""
         session = self._session
         assert session is not None
         self.replica.stats.total_fetch_requests += session.fetches - self._fetches

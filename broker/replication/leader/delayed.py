@@ -1,12 +1,13 @@
-"""Requests that wait for a partition: produces for replicas or the disk, fetches for data. Woken, never polled.
+"""The purgatory: produce requests that wait for replicas or a sync, and fetches that wait for data. They are woken,
+never polled.
 
-A produce waits at each of its partitions for an offset: the high watermark (acks=all), or the end of what is synced.
-Offsets come in order, so a partition's waiters are a queue, and an advance pops those it covers. A deletion of records
-waits as a produce does, for the low watermark; only there a later one may wait for less. A fetch waits at all of its
-partitions at once; an advance at one of them tells it to look there again.
+A produce waits at each of its partitions for an offset: the high watermark (acks=all) or the synced offset. Offsets
+arrive in order, so a partition's waiters form a queue, and an advance pops the covered ones. DeleteRecords waits the
+same way for the low watermark, except that a later request may wait for a lower offset. A fetch waits at all its
+partitions at once, and rechecks one when it advances.
 
-Both end by themselves when their time is up: what a produce still waits for is then REQUEST_TIMED_OUT, a fetch answers
-with what there is. Counterpart: DelayedProduce, DelayedDeleteRecords, DelayedFetch, DelayedOperationPurgatory.
+On timeout, a produce gets REQUEST_TIMED_OUT for its remaining partitions, and a fetch returns the available data.
+Counterpart: DelayedProduce, DelayedDeleteRecords, DelayedFetch, DelayedOperationPurgatory.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from broker.replication.replica import Replica
 
 OnOutcome = Callable[[ErrorCode], None]
-"""Is told the outcome for one partition."""
+"""Called with the outcome for one partition."""
 
 
 class DelayedProduce:
@@ -73,12 +74,11 @@ class OffsetWaiter:
 
 
 _NO_WAITERS: Final[deque[OffsetWaiter]] = deque()
-"""Nothing is ever added to this queue. Most of the queues of thousands of partitions are never used, and each would
-take half a kilobyte."""
+"""A shared queue that always stays empty. Most partitions never have waiters, and a deque takes half a kilobyte."""
 
 
 class OffsetQueue:
-    """Whoever waits at one partition for an offset to be reached, in the order of offsets."""
+    """The requests that wait for an offset at one partition, in offset order."""
 
     __slots__ = ("waiters",)
 
@@ -103,7 +103,7 @@ class OffsetQueue:
             waiters.popleft().finish(code)
 
     def fail(self, code: ErrorCode) -> None:
-        """Tells everybody `code`: their offsets will not be reached any more."""
+        """Fails all waiters with `code`, because their offsets will never be reached."""
         waiters, self.waiters = self.waiters, _NO_WAITERS
         for waiter in waiters:
             waiter.finish(code)
@@ -141,10 +141,11 @@ class DelayedFetch(Deferred[Any]):
         on_ready: Callable[[DelayedFetch], None],
         on_complete: Callable[[DelayedFetch], None],
     ) -> None:
-        """`on_ready` is told when the time is up, and `on_complete` has to bring the answers.
+        """`on_ready` is called on timeout, and `on_complete` must set the result.
 
-        `asked` says what was asked of each partition, `available` how many bytes it has to read. `probe` looks how
-        many it has now."""
+        `asked` has the request for each partition, and `available` its readable bytes. `probe` returns the current
+        number.
+        """
         super().__init__()
         self._min_bytes = min_bytes
         self._asked = asked
@@ -166,7 +167,7 @@ class DelayedFetch(Deferred[Any]):
             replica.fetches[self] = None
 
     def is_satisfied_by(self, replica: Replica) -> bool:
-        """Looks again at one partition where there is more to read."""
+        """Rechecks a partition that has new data."""
         self.has_news = True
         size = self._probe(replica, self._asked[replica])
         self._size += size - self._available[replica]

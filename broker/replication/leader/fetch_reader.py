@@ -1,14 +1,13 @@
-"""Reading for fetch requests: which bytes of which partitions, within the limits of the request.
+"""Reads the partitions of a fetch request, within the request's size limits.
 
-Partitions are read in their order until the response is full. The first that has anything gives at least one batch,
-whatever the limits say (KIP-74), so a client always gets on. Consumers read up to the high watermark or,
-read_committed, to the last stable offset, and are told which transactions below were aborted; followers read to the
-log's end, and by where they read from tell the leader what they have.
+Partitions are read in order until the response is full. The first one with data returns at least one batch regardless
+of the limits (KIP-74), so a client always makes progress. Consumers read up to the high watermark or, with
+read_committed, up to the last stable offset, and get the aborted transactions below it. Followers read to the log end
+offset, and their fetch offset acknowledges everything before it.
 
-A fetch that knows the epoch of the last record it has is told where logs diverged (KIP-595), and every client by its
-leader epoch that it is too old or too new (KIP-320). Nothing is read here but indexes: answers hold ranges of files.
-Where even those are not in memory, `DiskLookup` names what an executor has to look up first. Counterpart:
-ReplicaManager.readFromLog, Partition.fetchRecords.
+A fetch with a last fetched epoch learns where the logs diverged (KIP-595), and a client learns whether its leader epoch
+is too old or too new (KIP-320). Only indexes are read here; responses hold file ranges. If an index is not in memory, a
+`DiskLookup` says what an executor must load first. Counterpart: ReplicaManager.readFromLog, Partition.fetchRecords.
 """
 
 from __future__ import annotations
@@ -43,10 +42,9 @@ CONSUMER_ID: Final = -1
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION})
-"""Partitions that are not there are told together with whatever comes of the others: a client that goes on asking for a
-deleted topic must not spin."""
+"""These errors do not end a fetch's wait, so that a client that keeps asking for a deleted topic does not spin."""
 COPIED_BYTES_MAX: Final = 16 * 1024
-"""A range no larger is read at once, and copied into the response: cheaper than a piece of its own."""
+"""Ranges up to this size are copied into the response, which is cheaper than sending them separately."""
 
 # Shared by all answers that do not set them; nothing ever changes these.
 _NO_DIVERGENCE: Final = shared_default(PartitionData, "diverging_epoch")
@@ -90,16 +88,17 @@ class FetchResult:
 
     def __init__(self, room: int) -> None:
         self.room = room
-        """How many bytes more there may be."""
+        """The remaining byte budget."""
         self.answers: Answers = []
         self.size = 0
         self.is_urgent = False
-        """An error, a divergence or another replica to read from: not to be kept waiting."""
+        """Whether there is an error, a divergence or a preferred read replica, which must be returned without
+        waiting."""
         self.cold: list[DiskLookup] = []
         self.failures: list[tuple[Replica, StorageError]] = []
-        """For the loop to report, where an executor met them."""
+        """Failures on an executor, for the event loop to report."""
         self.asked: dict[Replica, FetchPartition] = {}
-        """Where one may wait for more, and what was asked there."""
+        """The replicas at which the fetch can wait for more data, with the request for each."""
         self.available: dict[Replica, int] = {}
         """The bytes that each of them had."""
 
@@ -113,9 +112,9 @@ def read_all(
     wait: bool = False,
     result: FetchResult | None = None,
 ) -> FetchResult:
-    """`is_first_read`: not after waiting, when a follower's position is known already. `wait` is for executors: then
-    nothing comes out cold, and failures are left to whoever asked. A `result` that is given has what was read of other
-    partitions."""
+    """`is_first_read` is False after waiting, when a follower's position is already recorded. `wait` is for executors:
+    it reads from disk instead of returning lookups, and leaves failures to the caller. A given `result` holds the data
+    of other partitions."""
     if result is None:
         result = FetchResult(params.max_bytes)
     find = manager.find
@@ -124,7 +123,7 @@ def read_all(
         try:
             found = None if asked.topic is None else find(asked.topic, asked.partition)
             if found is None or found.topic_id != asked.topic_id:
-                found = manager.replica_to_read(asked)  # or it says why there is none
+                found = manager.replica_to_read(asked)  # raises the reason if there is none
             replica = found
             data, size = _read(
                 manager, replica, params, asked, min(asked.max_bytes, room), min_one_batch, is_first_read, wait
@@ -133,7 +132,7 @@ def read_all(
             data, size = failed(asked, error.code), 0
             result.is_urgent = result.is_urgent or error.code not in NOT_URGENT
             if error.code == ErrorCode.CORRUPT_MESSAGE:
-                replica.stats.failed_fetch_requests += 1  # Kafka counts what nobody expects.
+                replica.stats.failed_fetch_requests += 1  # Kafka counts only unexpected errors.
         except StorageError as error:
             if wait:
                 result.failures.append((replica, error))
@@ -166,7 +165,8 @@ def read_all(
 
 
 def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchParams, asked: FetchPartition) -> int:
-    """What a waiting fetch would get of this partition now; very much where it should look for itself."""
+    """Returns the bytes that a waiting fetch would now get from this partition, or a huge number to make it read
+    again."""
     try:
         replica.check_epoch(asked.current_leader_epoch, leader_only=params.leader_only)
         partition_log = replica.log
@@ -185,7 +185,8 @@ def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchPara
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
-    """Does the lookups, on an executor; what goes wrong will go wrong again where it can be told."""
+    """Performs the lookups on an executor. Errors are ignored here, since the following read repeats and reports
+    them."""
     for each in cold:
         try:
             each.log.read(each.offset, 1, max_offset=each.max_offset)
@@ -201,7 +202,7 @@ _REFUSED_UNREAD: Final = frozenset(
         ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
 )
-"""Of these Kafka sends an empty list of aborted transactions, of errors of reading none."""
+"""For these errors Kafka sends an empty list of aborted transactions; for read errors it sends null."""
 
 
 def failed(asked: FetchPartition, code: ErrorCode) -> PartitionData:
@@ -242,7 +243,7 @@ def _read(
         preferred = manager.preferred_read_replica(replica, params, asked.fetch_offset)
         if preferred is not None:
             return _redirect_to_replica(log, asked, preferred), 0
-    # Taken before the read: what is appended meanwhile must not make a follower look as if it lagged.
+    # Taken before the read, so that concurrent appends do not make a follower appear to lag.
     high_watermark, log_end_offset = log.high_watermark, log.log_end_offset
     if params.replica_id >= 0:
         replica.state.follower(params.replica_id, asked.current_leader_epoch)
@@ -257,7 +258,7 @@ def _read(
     elif asked.fetch_offset == end_offset:
         aborted = [] if params.is_read_committed else None
     elif max_bytes <= 0 and not min_one_batch and log.log_start_offset <= asked.fetch_offset < end_offset:
-        aborted = [] if params.is_read_committed else None  # There is something, and the answer is full.
+        aborted = [] if params.is_read_committed else None  # There is data, but the response is full.
     elif not params.is_read_committed and (recent := log.locate_recent(asked.fetch_offset, max_bytes, end_offset)):
         file, position, size = recent
         records = records_at(log, file, position, size)
@@ -302,7 +303,7 @@ def _read(
 
 
 def _redirect_to_replica(log: Log, asked: FetchPartition, broker_id: int) -> PartitionData:
-    """Another replica is to be read from."""
+    """Returns a response that redirects the consumer to a preferred read replica."""
     return PartitionData(
         partition_index=asked.partition,
         high_watermark=log.high_watermark,
@@ -335,10 +336,11 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 
 
 def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch in place of the log's last ones, of which compaction has left nothing.
+    """Returns an empty batch in place of the log's last batches, which compaction has removed.
 
-    Whoever reads there would otherwise wait until something is appended: followers would not be in sync, and consumers
-    not at the end. Apache Kafka's cleaner leaves such a batch in the log, but did not always do so."""
+    Otherwise readers would wait there until the next append: followers would never catch up, and consumers never reach
+    the end. Apache Kafka's cleaner leaves such a batch in the log, but older releases did not.
+    """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)
     return build_batch(
@@ -351,7 +353,7 @@ def _missing_end(log: Log, end_offset: int) -> bytes:
 
 
 def _divergence(replica: Replica, asked: FetchPartition) -> FetchResponse.EpochEndOffset | None:
-    """Where the fetcher's log and this one part, if they do before what it asks for."""
+    """Returns where the fetcher's log diverges from this one, if that is before its fetch offset."""
     end = replica.end_offset_for_epoch(asked.last_fetched_epoch)
     if end.offset < 0 or end.epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"nothing is known of epoch {asked.last_fetched_epoch}")

@@ -1,16 +1,15 @@
-"""Fetch sessions (KIP-227): the broker remembers what a client fetches, and requests and answers carry only what
-changed.
+"""Fetch sessions (KIP-227): the broker remembers a client's partitions, so that requests and responses carry only
+changes.
 
-A request with epoch 0 is full and asks for a session, one with -1 is full and ends its session; any other is
-incremental: it names the partitions that changed, and those to forget. An incremental answer leaves out partitions
-with nothing new. A partition that returned records moves to the end, so that all get their turn when an answer has
-room for a few only. Of a follower's session, a fetch looks only at partitions that are awake (`caught_up.py`).
+A request with epoch 0 is full and asks for a session; one with -1 is full and closes its session. Any other is
+incremental, and lists changed and forgotten partitions. An incremental response omits unchanged partitions. A partition
+that returned records moves to the end, which keeps fetching fair when a response fits only a few. A follower's fetch
+reads only the partitions that are awake (`caught_up.py`).
 
-Sessions lie in a cache of bounded size. When it is full, a new one may take the place of one that is stale; of a
-consumer's, if it is a follower's; or of one that is smaller and not young. Else the client is served without a
-session. A session is tied to names or to topic ids, whichever its first request used. Counterpart: FetchSession,
-FetchManager, FetchContext; Kafka's cache is split into shards against lock contention, which one thread does not
-have.
+The session cache is bounded. When it is full, a new session may evict a stale one, a consumer's if it is a follower's,
+or a smaller one that is old enough. Otherwise the client is served without a session. A session uses either topic names
+or ids, as its first request did. Counterpart: FetchSession, FetchManager, FetchContext. Kafka shards its cache against
+lock contention, which a single thread does not have.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1
 NO_SESSION: Final = 0
 EVICTION_S: Final = 120.0
-"""A session unused for so long is stale; one younger is not pushed out by a larger one."""
+"""A session unused for this long is stale. A session younger than this is not evicted by a larger one."""
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
 
@@ -51,7 +50,7 @@ def next_epoch(epoch: int) -> int:
 
 
 class FetchPartition:
-    """What a client asks of a partition, and in a session what it was answered last. `topic` is None while the id is
+    """A client's request for a partition and, in a session, the last values sent to it. `topic` is None while the id is
     unknown."""
 
     __slots__ = (
@@ -79,7 +78,7 @@ class FetchPartition:
         self.high_watermark = -1
         self.leader_log_start_offset = -1
         self.caught_up: CaughtUpFollower | None = None
-        """As of the last read, if by a follower in sync that had all there was."""
+        """Set if the last read was by an in-sync follower that was fully caught up."""
         self.update(request)
 
     def update(self, request: FetchRequest.FetchPartition) -> None:
@@ -101,7 +100,7 @@ class FetchPartition:
         )
 
     def told(self, answer: FetchResponse.PartitionData) -> None:
-        """Remembers what was answered last."""
+        """Records the values last sent to the client."""
         # A follower takes no high watermark from an error or a divergence, so the next answer tells it again.
         is_taken = not answer.error_code and answer.diverging_epoch.epoch < 0
         self.high_watermark = answer.high_watermark if is_taken else -1
@@ -140,7 +139,7 @@ class FetchSession:
         self.id = session_id
         self.partitions = partitions
         self.awake = partitions.copy()
-        """The partitions at which a fetch has to look, in this order."""
+        """The partitions that a fetch must read, in order."""
         self.waiting: DelayedFetch | None = None
         """The fetch that waits for partitions of this session."""
         self.fetches = 0
@@ -154,7 +153,7 @@ class FetchSession:
         self.epoch = next_epoch(INITIAL_EPOCH)
 
     def update(self, request: FetchRequest, name_of: NameOf) -> bool:
-        """Takes over what an incremental request asks for. Returns False if it asks for no change."""
+        """Applies an incremental request. Returns False if it changes nothing."""
         partitions, uses_topic_ids, is_changed = self.partitions, self.uses_topic_ids, False
         if request.replica_state.replica_epoch != self.replica_epoch:
             self.wake_all()
@@ -183,7 +182,7 @@ class FetchSession:
         return is_changed
 
     def asked(self) -> list[Asked]:
-        """Returns what a consumer asks of each partition."""
+        """Returns a consumer's request for each partition."""
         return [
             (
                 each.key[0],
@@ -197,7 +196,7 @@ class FetchSession:
         ]
 
     def news(self, fetched: Iterable[Fetched]) -> list[Fetched]:
-        """Returns what a consumer has not been told yet, of what there is for the partitions that are awake."""
+        """Returns the fetched data of awake partitions that is new to the consumer."""
         return [
             each
             for known, each in zip(self.awake.values(), fetched, strict=True)
@@ -206,27 +205,26 @@ class FetchSession:
 
     @property
     def resting(self) -> list[CaughtUpFollower]:
-        """The partitions at which no fetch has to look."""
+        """The partitions that fetches skip."""
         if len(self.awake) == len(self.partitions):
             return []
         found = [each.caught_up for each in self.partitions.values()]
         return [each for each in found if each is not None and each.is_resting]
 
     def wake_all(self) -> None:
-        """Has the next fetch look at all partitions."""
+        """Makes the next fetch read all partitions."""
         for each in self.resting:
             each.wake()
 
     def answered(self, partition: FetchPartition) -> None:
-        """Takes note that the client has the answer about the partition, which may rest if there is nothing more to
-        tell."""
+        """Records that the partition's response was sent. The partition rests if nothing more is pending."""
         if partition.caught_up is not None and partition.caught_up.knows_all:
             partition.caught_up.rest(self)
 
 
 class FetchContext:
-    """What one request has to read (`partitions`), and which of the answers are sent. This class itself is for requests
-    without a session."""
+    """Decides which partitions a request reads and which are in its response. The base class is for sessionless
+    requests."""
 
     __slots__ = ("_partitions", "error")
 
@@ -236,7 +234,7 @@ class FetchContext:
 
     @property
     def partitions(self) -> list[FetchPartition]:
-        """The partitions to look at now."""
+        """The partitions to read now."""
         return self._partitions
 
     @property
@@ -245,10 +243,10 @@ class FetchContext:
         return False
 
     def wake_all(self) -> None:
-        """Has the request look at all partitions of its session."""
+        """Makes the request read all partitions of its session."""
 
     def wait(self, fetch: DelayedFetch) -> None:
-        """Tells the fetch of partitions that wake from now on."""
+        """Adds partitions that wake from now on to the delayed fetch."""
 
     def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
         """Returns the error, the session id and the partitions of the response."""
@@ -259,7 +257,7 @@ class FetchContext:
         return answers
 
     def throttled(self) -> tuple[ErrorCode, int, Answers]:
-        """Returns what `finish` does for a client that gets no records now. It will ask for the same again."""
+        """Like `finish`, for a throttled client that gets no records and will repeat its request."""
         return self.error, NO_SESSION, []
 
 
@@ -405,8 +403,8 @@ class FetchSessions:
     def find_next(
         self, session_id: int, epoch: int, asked: Iterable[Asked], *, uses_topic_ids: bool
     ) -> FetchSession | None:
-        """Returns the session of which this is a consumer's next request, with what that asks for. Returns None where
-        `open` has to look, which may follow in any case. The session goes on with `finish_next`."""
+        """Fast path: returns the session if this is a consumer's next incremental request in it. Returns None if `open`
+        is needed; calling `open` afterwards is always safe. Continue with `finish_next`."""
         session = self._sessions.get(session_id)
         if (
             session is None
@@ -442,8 +440,8 @@ class FetchSessions:
     def create(
         self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool, replica_epoch: int = -1
     ) -> int:
-        """Returns the id of a new session, or NO_SESSION if there is no room for one. The client has just been told of
-        all its partitions."""
+        """Returns the id of a new session, or NO_SESSION if the cache is full. The client has just received all its
+        partitions."""
         now_s = self._clock.monotonic()
         if len(self._sessions) >= self._slots_max and not self._evict(len(partitions), is_privileged, now_s):
             return NO_SESSION

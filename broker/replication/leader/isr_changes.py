@@ -1,9 +1,10 @@
-"""Changes of the in-sync replicas that leaders here propose, on their way to the controller, and what comes back.
+"""Sends the leaders' proposals to shrink or expand an ISR to the controller (AlterPartition), and handles the
+responses.
 
-One request at a time, with what has been proposed until then, the oldest first; a partition has at most one proposal
-(KIP-497), so what waits is bounded by the partitions led here. While nobody has answered, the proposal stands and is
-sent again: it may have been committed. Where the controller knows better, the proposal stands too, until the metadata
-that says so has come; where it merely does not want the replica in, it is taken back.
+One request is in flight at a time, oldest proposals first. A partition has at most one proposal (KIP-497), which bounds
+the queue. An unanswered proposal stands and is resent, because it may have been committed. If the controller has newer
+state, the proposal also stands until that metadata arrives; if the controller merely rejects the replica, it is
+withdrawn.
 
 Counterpart: DefaultAlterPartitionManager, Partition.handleAlterPartitionUpdate.
 """
@@ -31,7 +32,7 @@ RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 UNKNOWN_EPOCH: Final = -1
 SENT_AT_ONCE: Final = 50
-"""How many proposals one request has: all that its answer changes here is done in one turn of the loop."""
+"""The most proposals per request, since its response is applied in one loop iteration."""
 
 TAKEN_BACK: Final = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA})
 OVERTAKEN: Final = frozenset(
@@ -89,7 +90,7 @@ class IsrChanges:
     async def _send_all(self) -> None:
         try:
             while self._pending:
-                await asyncio.sleep(0)  # what else is proposed in this turn of the loop goes along
+                await asyncio.sleep(0)  # includes the other proposals of this loop iteration
                 self._pending = {key: each for key, each in self._pending.items() if each.stands}
                 if not self._pending:
                     return
@@ -126,8 +127,7 @@ class IsrChanges:
         return "no answer for some partitions" if any(key in self._pending for key in batch) else refusal
 
     def _handle_response(self, proposal: _Proposal, answer: AlterPartitionResponse.PartitionData) -> bool:
-        """Does what the controller's answer to one proposal asks for. Returns False if the proposal is to be sent
-        again."""
+        """Applies the controller's response to one proposal. Returns False if the proposal must be resent."""
         replica, code = proposal.replica, answer.error_code
         if not proposal.stands or code in OVERTAKEN:
             return True

@@ -1,4 +1,4 @@
-"""Which replica a consumer is sent to read from: one in its own rack, if there is (KIP-392).
+"""Fetch from follower: selects a preferred read replica in the consumer's rack, if there is one (KIP-392).
 
 The leader decides, and only if replica.selector.class says so. Counterpart: ReplicaManager.findPreferredReadReplica,
 RackAwareReplicaSelector.

@@ -1,20 +1,21 @@
-"""Batches of idempotent producers that were refused for a reason that passes, and what that means for the next ones.
+"""Keeps an idempotent producer's batches in order after one is rejected with a transient error.
 
-A producer has several batches under way. If one is refused, because too few replicas are in sync, say, and the next
-comes when that is over, then a sequence is missing. Kafka lets the log judge, and two things go wrong with librdkafka:
+A producer has several batches in flight. If one is rejected, say for too few in-sync replicas, and the next arrives
+after the problem is over, there is a sequence gap. Kafka leaves this to the log, and two things go wrong with
+librdkafka:
 
-- The log knows the producer, and the next batch is out of order. That is reason to take a new epoch, for all
-  partitions, and to send again under it what has no answer yet. Where a leader has just handed over, such batches are
-  written already, and nobody can tell any more that they are the same: so they stand twice.
-- The log does not know the producer yet, as with its first batches to a new topic, whose leader does not know that it
-  leads. Then any sequence may be the first, since retention may have removed what was before. The next batch is
-  written, and is taken as proof that the one before it is: so that one is lost, and reported as written.
+- If the log knows the producer, the next batch is out of order. The producer then bumps its epoch for all partitions
+  and resends all unacknowledged batches. After a leader change some of them are already written and can no longer be
+  recognized, so they are duplicated.
+- If the log does not know the producer yet, as on a new topic whose leader has not learned that it leads, any first
+  sequence is valid, because retention may have removed earlier ones. The next batch is written, and the producer takes
+  that as proof for the one before, which is lost but reported as written.
 
-Here the next ones are refused for the same reason, until the first one has come again.
+Here later batches get the same error until the first one is resent.
 
-It may never come: Java's producer gives a batch up after delivery.timeout.ms, and sends the next ones under the numbers
-that they have; or it was written already, to a topic that was deleted since and made anew. But clients send again from
-the first batch on that they still have. So whoever begins with a later one, again and again, has none before it.
+It may never be: the Java producer drops a batch after delivery.timeout.ms and sends later ones with their existing
+sequences, or the batch was written to a topic that has since been recreated. But clients always resend from the first
+batch that they still have. So a producer that repeatedly starts with a later batch has no earlier one.
 """
 
 from __future__ import annotations
@@ -40,11 +41,11 @@ PASSING: Final = frozenset(
     }
 )
 REMEMBERED_S: Final = 60.0
-"""As long as a client waits for an answer before it gives up the connection, and with it what is under way there. One
-that sends nothing again, and goes on behind the gap, learns of it after this."""
+"""The time after which a client abandons a silent connection and its in-flight requests. A producer that never resends
+and continues after the gap learns of the gap after this time."""
 BEGINNINGS: Final = 3
-"""With the same batch, before those in front of it count as given up: what is left of a connection that was lost may
-come late, and look like one."""
+"""After this many starts with the same batch, earlier batches count as abandoned. Once is not enough, because late
+requests from a lost connection look the same."""
 REFUSALS_MAX: Final = 10_000
 
 _Key = tuple[str | Uuid, int, int, int]
@@ -52,7 +53,7 @@ _Key = tuple[str | Uuid, int, int, int]
 
 
 class _Rejection:
-    """What was refused of a producer in a partition: the sequences from `first` to `last`."""
+    """The rejected sequences of a producer in a partition, from `first` to `last`."""
 
     __slots__ = ("_beginning", "_beginnings", "_latest", "code", "first", "last", "until_s")
 
@@ -74,7 +75,7 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Another one that is refused, if only for what is missing before it."""
+        """Records another rejected batch, even one rejected only for the gap before it."""
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
             self._beginning = sequence
@@ -89,11 +90,11 @@ class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
-        """Those that were renewed last come last. While there are none, no append has to be checked."""
+        """Ordered by last update. While this is empty, appends need no check."""
 
     def check_first(self, replica: Replica, batch: RecordBatch) -> None:
-        """Before an append: ApiError if the log would take this for the first batch of a producer, although an earlier
-        one was refused."""
+        """Raises ApiError if the log would accept this as a producer's first batch although an earlier one was
+        rejected."""
         self._forget_old()
         if not _is_idempotent(batch) or batch.producer_id in replica.log.producer_state.producers:
             return
@@ -103,7 +104,7 @@ class RejectedBatches:
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 
     def reason(self, replica: Replica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
-        """What the producer of these records is to be told, which have been refused with `code`."""
+        """Returns the error to send to the producer for records that were rejected with `code`."""
         if code != ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and code not in PASSING:
             return code
         batch = _first_batch(records)
@@ -129,7 +130,7 @@ class RejectedBatches:
     def remember_elsewhere(
         self, topic: str | Uuid, partition: int, records: memoryview | None, code: ErrorCode
     ) -> None:
-        """The same where the partition is not hosted: perhaps it will be in a moment."""
+        """Like `remember`, for a partition that is not hosted here but may be soon."""
         if code in PASSING and (batch := _first_batch(records)) is not None and _is_idempotent(batch):
             self._add(_key(topic, partition, batch), batch.base_sequence, code)
 
@@ -146,7 +147,7 @@ class RejectedBatches:
             del self.refusals[next(iter(self.refusals))]
 
     def _awaited(self, replica: Replica, batch: RecordBatch) -> _Rejection | None:
-        """What was refused of the batch's producer, if the log still waits for it."""
+        """Returns the rejection for the batch's producer, if the log still waits for those sequences."""
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)
         for each in (topic, replica.topic_id):
@@ -177,7 +178,7 @@ def _is_idempotent(batch: RecordBatch) -> bool:
 
 
 def _next_sequence(replica: Replica, batch: RecordBatch) -> int | None:
-    """What the log expects of the batch's producer; None if it does not know it."""
+    """Returns the next sequence that the log expects from the batch's producer, or None for an unknown producer."""
     known = replica.log.producer_state.producers.get(batch.producer_id)
     if known is None:
         return None
@@ -187,7 +188,7 @@ def _next_sequence(replica: Replica, batch: RecordBatch) -> int | None:
 
 
 def _distance(first: int, last: int) -> int:
-    """Sequences begin at 0 again after the last one."""
+    """Sequences wrap around to 0."""
     return decrement_sequence(last, first)
 
 
