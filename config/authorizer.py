@@ -46,7 +46,7 @@ def refusal(config: NodeConfig) -> str | None:
         return "everyone who can connect can do everything"
     if name in _ZOOKEEPER_AUTHORIZERS:
         return f"{name} had its ACLs in ZooKeeper. Write {CLASS}={STANDARD}, which has them in the cluster's metadata"
-    return f"Java classes are not loaded, and {name} would not decide who may do what. {CLASS}={STANDARD} is served"
+    return f"Java classes are not loaded, and {name} would not authorize requests. {CLASS}={STANDARD} is supported"
 
 
 def successor(name: str) -> str:
@@ -58,7 +58,9 @@ def problems(config: NodeConfig) -> Iterator[str]:
     if has_authorizer(config):
         for name in sorted(super_users(config)):
             if ":" not in name:
-                yield f"{SUPER_USERS}: {name} is no user; write User:{name}, and a semicolon between several"
+                yield (
+                    f"{SUPER_USERS}: {name} is not a principal; write User:{name}, and separate several with semicolons"
+                )
 
 
 def warnings(config: NodeConfig) -> Iterator[str]:
@@ -67,4 +69,4 @@ def warnings(config: NodeConfig) -> Iterator[str]:
     if has_authorizer(config):
         for name in sorted(super_users(config)):
             if _ANOTHER_USER.search(name):
-                yield f"{SUPER_USERS}: {name} counts as one user; write a semicolon between several"
+                yield f"{SUPER_USERS}: {name} counts as one user; separate several with semicolons"

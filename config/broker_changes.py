@@ -31,9 +31,9 @@ DYNAMIC_ONLY_BROKER_KEYS = {
         text,
     )
     for name, text in {
-        "leader.replication.throttled.rate": "The most bytes a second sent to followers of throttled replicas.",
-        "follower.replication.throttled.rate": "The most bytes a second fetched by followers of throttled replicas.",
-        "replica.alter.log.dirs.io.max.bytes.per.second": "The most bytes a second moved between log directories.",
+        "leader.replication.throttled.rate": "The maximum bytes per second sent to followers of throttled replicas.",
+        "follower.replication.throttled.rate": "The maximum bytes per second fetched for throttled replicas.",
+        "replica.alter.log.dirs.io.max.bytes.per.second": "The maximum bytes per second moved between log directories.",
     }.items()
 }
 
@@ -170,7 +170,7 @@ def _number_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
     for name in _POOLS:
         old, new = as_int(before.value(name)), as_int(after.value(name))
         if new != old and not old // 2 <= new <= old * 2:
-            yield f"{name} ({new}) may at once be halved or doubled at most; it is {old}"
+            yield f"{name} ({new}) can at most be halved or doubled in one change; it is {old}"
 
 
 def _retention_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:

@@ -87,7 +87,7 @@ def relation_warnings(config: NodeConfig) -> list[str]:
             f"group.max.session.timeout.ms ({config.group_max_session_timeout_ms}): no classic group can be joined"
         )
     if config.sasl_jaas_config is not None:
-        warnings.append("sasl.jaas.config counts for no listener: it is listener.name.NAME.MECHANISM.sasl.jaas.config")
+        warnings.append("sasl.jaas.config applies to no listener: write listener.name.NAME.MECHANISM.sasl.jaas.config")
     if config.org_apache_kafka_disallowed_login_modules is not None:
         warnings.append(
             "org.apache.kafka.disallowed.login.modules is deprecated by Apache Kafka: name the login modules that are "
@@ -96,8 +96,8 @@ def relation_warnings(config: NodeConfig) -> list[str]:
     unserved = unserved_assignors(config.group_consumer_assignors)
     if unserved:
         warnings.append(
-            f"group.consumer.assignors: {', '.join(unserved)} is not served, and members that ask for it are refused; "
-            f"known are {', '.join(SERVED_ASSIGNORS)}"
+            f"group.consumer.assignors: {', '.join(unserved)} is not supported, and members that ask for it are "
+            f"rejected; the assignors are {', '.join(SERVED_ASSIGNORS)}"
         )
     warnings += [*_for_no_listener(config), *authorizer.warnings(config)]
     if not config.log_cleaner_enable:
@@ -114,8 +114,10 @@ def _for_no_listener(config: NodeConfig) -> Iterator[str]:
         if match is None or match.group(1) in names:
             continue
         lower = match.group(1).lower()
-        meant = f"write listener.name.{lower}.{match.group(2)}" if lower in names else "there is none of this name"
-        yield f"{key} counts for no listener: {meant}"
+        meant = (
+            f"write listener.name.{lower}.{match.group(2)}" if lower in names else "there is no listener with this name"
+        )
+        yield f"{key} applies to no listener: {meant}"
 
 
 def find_key(name: str) -> ConfigKey | None:
@@ -145,7 +147,9 @@ def refusals(config: NodeConfig) -> dict[str, str]:
     for endpoint in config.listeners:
         protocol = config.requested_security_protocols[endpoint.listener_name]
         if protocol != "PLAINTEXT" and PROTOCOL_MAP in config.insecure_ignore:
-            found[PROTOCOL_MAP] = f"listener {endpoint.listener_name} asks for {protocol}, and speaks plain text"
+            found[PROTOCOL_MAP] = (
+                f"listener {endpoint.listener_name} is configured for {protocol}, but serves plaintext"
+            )
     return found
 
 
@@ -181,7 +185,7 @@ def is_off_default(key: ConfigKey, text: str) -> bool:
 
 def _number_problems(config: NodeConfig) -> Iterator[str]:
     if config.node_id != config.value("broker.id"):
-        yield f"node.id ({config.node_id}) and broker.id ({config.value('broker.id')}) are two names of one number"
+        yield f"node.id ({config.node_id}) and broker.id ({config.value('broker.id')}) must be equal"
     for low, high in _NOT_ABOVE:
         low_value, high_value = config.value(low), config.value(high)
         assert isinstance(low_value, int) and isinstance(high_value, int)
@@ -205,7 +209,7 @@ def _log_problems(config: NodeConfig) -> Iterator[str]:
     if config.log_roll_jitter_ms < 0:
         yield f"log.roll.jitter.ms ({config.log_roll_jitter_ms}) must be at least 0"
     if config.log_retention_ms == 0:
-        yield "log.retention.ms, log.retention.minutes or log.retention.hours must not be 0; -1 keeps records for ever"
+        yield "log.retention.ms, log.retention.minutes or log.retention.hours must not be 0; -1 keeps records forever"
     for name in ("offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"):
         if config.value(name) not in _CODECS:
             codecs = ", ".join(f"{number} ({codec})" for number, codec in _CODECS.items())
@@ -225,7 +229,9 @@ def _listener_problems(config: NodeConfig) -> Iterator[str]:
     if problem:
         yield problem
     if config.value("inter.broker.listener.name") is not None and "security.inter.broker.protocol" in config.original:
-        yield "inter.broker.listener.name and security.inter.broker.protocol exclude each other: set one of them"
+        yield (
+            "inter.broker.listener.name and security.inter.broker.protocol are mutually exclusive: set only one of them"
+        )
     elif config.inter_broker_listener_name not in config.listener_security_protocol_map:
         yield f"inter.broker.listener.name: {config.inter_broker_listener_name} is not in {PROTOCOL_MAP}"
     known = {endpoint.listener_name for endpoint in config.listeners} | set(config.controller_listener_names)
@@ -242,9 +248,9 @@ def _login_problems(config: NodeConfig) -> Iterator[str]:
         others = other_controllers(config)
         if others:
             yield (
-                f"{key} = {mechanism}: controllers know the users of SCRAM only once one of them leads, because "
-                f"these are in the metadata. So this one and {', '.join(map(str, others))} could never log in to "
-                "each other: use PLAIN, or certificates (SSL)"
+                f"{key} = {mechanism}: SCRAM users are in the metadata, so controllers know them only after electing "
+                f"a leader. So this one and {', '.join(map(str, others))} could never authenticate to each other: use "
+                "PLAIN, or certificates (SSL)"
             )
 
 
@@ -311,7 +317,7 @@ def _advertised_problems(config: NodeConfig) -> Iterator[str]:
     for endpoint in [*config.advertised_listeners, *config.advertised_controller_listeners]:
         if endpoint.host == ANY_ADDRESS:
             yield (
-                f"advertised.listeners: {endpoint} is no address that anyone could connect to; set for example "
+                f"advertised.listeners: {endpoint} is not an address that clients can connect to; set for example "
                 f"advertised.listeners={endpoint.listener_name}://localhost:{endpoint.port or 9092}, "
                 "with the name or address under which clients reach this machine"
             )
@@ -327,7 +333,7 @@ def _limit_problems(config: NodeConfig) -> Iterator[str]:
         yield "max.connections.per.ip can be 0 only with exceptions in max.connections.per.ip.overrides"
     for host in config.max_connections_per_ip_overrides:
         if not is_valid_host(host):
-            yield f"max.connections.per.ip.overrides: {host} is no host name or address"
+            yield f"max.connections.per.ip.overrides: {host} is not a host name or address"
     if 0 <= config.connections_max_idle_ms <= config.connection_failed_authentication_delay_ms:
         yield "connection.failed.authentication.delay.ms must be below connections.max.idle.ms"
 
@@ -340,7 +346,7 @@ REPLICA_SELECTORS = tuple(
 def _selector_problems(config: NodeConfig) -> Iterator[str]:
     selector = config.replica_selector_class
     if selector is not None and selector not in REPLICA_SELECTORS:
-        yield f"replica.selector.class: {selector} is not served, only {' and '.join(REPLICA_SELECTORS)} are"
+        yield f"replica.selector.class: {selector} is not supported, only {' and '.join(REPLICA_SELECTORS)} are"
 
 
 assert all(name in BROKER_KEYS for pair in _NOT_ABOVE for name in pair)

@@ -34,7 +34,7 @@ def check_client_metrics(settings: Mapping[str, str]) -> None:
     """Validates a subscription's settings. Raises ConfigError (UnknownKeyError, IntervalError)."""
     for name in settings:
         if name not in CLIENT_METRICS_KEYS:
-            raise UnknownKeyError(f"{name} is no configuration of client metrics")
+            raise UnknownKeyError(f"{name} is not a client metrics configuration")
     values = {name: CLIENT_METRICS_KEYS[name].parse(text) for name, text in settings.items()}
     if _INTERVAL in values and as_int(values[_INTERVAL]) not in _INTERVALS_MS:
         raise IntervalError(f"{_INTERVAL} = {values[_INTERVAL]}: must be from 100 to 3600000, an hour")
@@ -51,7 +51,7 @@ def _check_pattern(pattern: str) -> None:
     try:
         re.compile(expression)
     except re.error as error:
-        raise ConfigError(f"match: {expression} is no regular expression: {error}") from error
+        raise ConfigError(f"match: {expression} is not a valid regular expression: {error}") from error
 
 
 class Subscription(NamedTuple):

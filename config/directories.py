@@ -38,7 +38,7 @@ def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str,
             folders[number] = theirs if is_theirs else ours
             notices.append(_describe(ours, theirs, is_theirs=is_theirs))
         if is_quoted(folders[number]) and not os.path.exists(folders[number]):
-            raise ConfigError(f"{key} = {written}: the quotes would be part of the folder's name; leave them out")
+            raise ConfigError(f"{key} = {written}: the quotes would be part of the directory name; leave them out")
     return ",".join(folders) if notices else written, notices
 
 
@@ -74,7 +74,7 @@ def _describe(written: str, by_kafka: str, *, is_theirs: bool) -> str:
     used, other = (by_kafka, written) if is_theirs else (written, by_kafka)
     _, _, has_data = _content(other)
     return (
-        f"{used} is used, and not {other}{', which holds data of a node, too' if has_data else ''}: Apache Kafka reads "
-        f"the file as ISO-8859-1, and takes {written} for {by_kafka}; to have everyone read the same, write "
+        f"{used} is used, and not {other}{', which also holds node data' if has_data else ''}: Apache Kafka reads "
+        f"the file as ISO-8859-1, and sees {written} as {by_kafka}; to remove the ambiguity, write "
         f"{escape_path(used)}"
     )

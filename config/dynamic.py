@@ -187,7 +187,7 @@ class ConfigLayers:
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
             if key is None:
-                raise UnknownKeyError(f"{name} is no topic configuration")
+                raise UnknownKeyError(f"{name} is not a topic configuration")
             values[name] = key.parse(text)
         shortest, longest = values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]
         if as_int(shortest) > as_int(longest):
@@ -214,7 +214,7 @@ class ConfigLayers:
         values = {name: self._group_default(name) for name in GROUP_KEYS}
         for name, text in overrides.items():
             if name not in GROUP_KEYS:
-                raise UnknownKeyError(f"{name} is no group configuration")
+                raise UnknownKeyError(f"{name} is not a group configuration")
             values[name] = GROUP_KEYS[name].parse(text)
             if name == _STREAMS_ASSIGNOR and values[name] not in as_list(self.effective.value(_STREAMS_ASSIGNORS)):
                 raise ConfigError(f"{name} = {text}: {_STREAMS_ASSIGNORS} does not name it")
@@ -387,7 +387,7 @@ def _check_repetitions(key: ConfigKey | None, text: str) -> None:
     if key is None or key.type is not Type.LIST or not text.strip():
         return
     if len(as_list(key.parse(text))) <= text.count(","):
-        raise ConfigError(f"{key.name} = {key.shown(text)}: a value is there twice")
+        raise ConfigError(f"{key.name} = {key.shown(text)}: a value appears twice")
 
 
 def _raise_all(problems: list[str]) -> None:

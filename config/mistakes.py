@@ -47,8 +47,8 @@ def misspelt_folders(config: NodeConfig) -> list[str]:
 def joined_folders(config: NodeConfig) -> list[str]:
     """Returns errors for missing directories whose names look like several paths."""
     return [
-        f"log.dirs = {folder}{config.describe_source('log.dirs')}: folders are separated by commas, and there is none "
-        "of this name"
+        f"log.dirs = {folder}{config.describe_source('log.dirs')}: directories are separated by commas, and none has "
+        "this name"
         for folder in config.log_dirs
         if re.search(r"[;:\s]\s*/", folder) and not os.path.exists(folder)
     ]
@@ -74,8 +74,8 @@ def value_warning(entry: FileProperty) -> str | None:
         return "the quotes are part of the value; a properties file needs none"
     if entry.as_latin_1 is not None and key.type is Type.STRING:
         return (
-            f"{entry.value} here is {entry.as_latin_1} for Apache Kafka, which reads the file as ISO-8859-1; to have "
-            f"everyone read the same, write {escape_path(entry.value)}"
+            f"{entry.value} here is {entry.as_latin_1} for Apache Kafka, which reads the file as ISO-8859-1; to remove "
+            f"the ambiguity, write {escape_path(entry.value)}"
         )
     return None
 

@@ -25,7 +25,7 @@ def open_listener_warnings(config: NodeConfig) -> list[str]:
     return [
         f"open to other machines: {', '.join(map(str, found))}. Anyone who can connect there can read, change and "
         "delete everything. If only this machine needs the node, listen on 127.0.0.1. Otherwise set "
-        f"{CLASS}={STANDARD}, and let clients log in (SASL_SSL in {PROTOCOL_MAP})"
+        f"{CLASS}={STANDARD}, and require authentication (SASL_SSL in {PROTOCOL_MAP})"
     ]
 
 

@@ -65,10 +65,10 @@ def check_processes(config: NodeConfig, count: int) -> None:
     if not 1 <= count <= MAX_PROCESSES:
         raise ConfigError(f"--processes {count}: must be from 1 to {MAX_PROCESSES}")
     if not config.is_broker:
-        raise ConfigError("--processes is for brokers: process.roles names none")
+        raise ConfigError("--processes is for brokers: process.roles does not contain broker")
     if count > 1 and any(endpoint.port == 0 for endpoint in config.controller_listeners):
         raise ConfigError(
-            "--processes: the other nodes have to find the controller, so its listener needs a port that is known: "
+            "--processes: the other nodes have to find the controller, so its listener needs a fixed port: "
             f"set listeners={','.join(map(str, _with_controller_port(config)))}"
         )
 
@@ -94,7 +94,7 @@ def check_ports(configs: Iterable[NodeConfig]) -> None:
     if twice:
         raise ConfigError(
             f"--processes: ports of the nodes are {PORTS_APART} apart, and more than one would listen on "
-            f"{', '.join(map(str, twice))}: leave more room between those of listeners and {METRICS_PORT}"
+            f"{', '.join(map(str, twice))}: leave larger gaps between the ports of listeners and {METRICS_PORT}"
         )
 
 

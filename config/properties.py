@@ -138,7 +138,7 @@ class _Settings:
 
     def set_data_dir(self, data_dir: Path) -> None:
         if self.sources.get("log.dirs", self.sources.get("log.dir")) == "--override":
-            raise ConfigError("--data and --override log.dirs=... both name the directory of the data: use one of them")
+            raise ConfigError("--data and --override log.dirs=... both set the data directory: use one of them")
         self.texts.pop("log.dir", None)
         self._set("log.dirs", str(data_dir), "--data")
 
@@ -226,7 +226,7 @@ def _check_effects(config: NodeConfig) -> list[str]:
     if fatal:
         lines = [f"{name}{config.describe_source(name)}: {reason}" for name, reason in fatal.items()]
         flags = " ".join(f"--insecure-ignore {name}" for name in fatal)
-        raise ConfigError("\n".join([*lines, f"To start all the same, without it: {flags}"]))
+        raise ConfigError("\n".join([*lines, f"To start without it anyway: {flags}"]))
     warnings = [f"{name} is ignored as asked; {reason}" for name, reason in refused.items()]
     idle = config.insecure_ignore - refused.keys() - IGNORABLE_IN_METADATA
     warnings += [f"--insecure-ignore {name}: there is nothing to ignore" for name in sorted(idle)]

@@ -59,7 +59,7 @@ def _entries(data: bytes) -> Iterator[FileProperty]:
     nul = text.find("\0")
     if nul >= 0:
         line = text.count("\n", 0, nul) + 1
-        raise ConfigError(f"line {line} has NUL characters: the file is damaged, or no text; save it as UTF-8")
+        raise ConfigError(f"line {line} has NUL characters: the file is damaged, or not text; save it as UTF-8")
     markup = _MARKUP.get(text.lstrip()[:1])
     if markup:
         raise ConfigError(f"this is {markup}, and not a properties file with a line KEY=VALUE for each setting")

@@ -8,10 +8,10 @@ from config.definition import ConfigError
 
 _BINARY_FORMATS = {
     b"PK\x03\x04": "a ZIP archive or a document",
-    b"\x1f\x8b": "packed with gzip",
-    b"BZh": "packed with bzip2",
-    b"\xfd7zXZ": "packed with xz",
-    b"\x28\xb5\x2f\xfd": "packed with zstd",
+    b"\x1f\x8b": "compressed with gzip",
+    b"BZh": "compressed with bzip2",
+    b"\xfd7zXZ": "compressed with xz",
+    b"\x28\xb5\x2f\xfd": "compressed with zstd",
     b"7z\xbc\xaf": "a 7-Zip archive",
     b"%PDF": "a PDF document",
 }
@@ -38,7 +38,7 @@ def decode_text(data: bytes, what: str) -> tuple[str, bool]:
         return data.removeprefix(mark or b"").decode(encoding), encoding == "utf-8"
     except UnicodeDecodeError:
         if encoding != "utf-8":
-            raise ConfigError(f"this is no whole {encoding.upper()} text; save it as UTF-8") from None
+            raise ConfigError(f"this is not valid {encoding.upper()} text; save it as UTF-8") from None
         return data.decode("latin-1"), False
 
 

@@ -124,7 +124,7 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     is_bitnami = any(name.startswith(BITNAMI_PREFIX) for name in variables)
     warnings: list[str] = []
     if unknown:
-        warnings.append(f"environment variables that name no key are left out: {', '.join(unknown)}")
+        warnings.append(f"environment variables that match no key are ignored: {', '.join(unknown)}")
     return EnvironmentSettings(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
 
 

@@ -14,7 +14,7 @@ MIGRATION = "`barnabas migrate zookeeper` takes over a cluster of Apache Kafka 2
 CONNECT = "zookeeper.connect"
 ONLY_FOR_SERVE = (
     f"{CONNECT} is set, and process.roles is not: only `barnabas serve` without --processes takes such settings. The "
-    "node then finds its cluster in ZooKeeper, and formats its directories itself. To keep data of Apache Kafka: "
+    "node then finds its cluster in ZooKeeper, and formats its directories itself. To keep Apache Kafka's data: "
     f"{MIGRATION}"
 )
 
@@ -34,5 +34,5 @@ def why_no_zookeeper(names: Iterable[str]) -> str:
         f"{', '.join(names)}: only a broker with ZooKeeper has such keys, and {CONNECT} is not set. Set it, or set in "
         "place of these keys and of broker.id: process.roles=broker,controller, node.id=1, "
         "controller.listener.names=CONTROLLER, listeners=PLAINTEXT://:9092,CONTROLLER://:9093 and "
-        f"controller.quorum.bootstrap.servers=localhost:9093. To keep data of ZooKeeper mode: {MIGRATION}"
+        f"controller.quorum.bootstrap.servers=localhost:9093. To keep a ZooKeeper-based cluster's data: {MIGRATION}"
     )

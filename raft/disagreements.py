@@ -27,7 +27,7 @@ CLOCK_TOLERANCE_S: Final = 30.0
 
 _SAME_VOTERS = (
     ". All controllers of a new quorum are formatted with the same --initial-controllers, which names the "
-    "directory.id of each; a controller with a new disk is removed from the quorum and added again"
+    "directory.id of each; remove a controller with a new disk from the quorum and add it again"
 )
 
 
@@ -40,24 +40,21 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
     if error == ErrorCode.INCONSISTENT_CLUSTER_ID:
         # Kafka stops here. This node keeps running, because only that one controller may be in the wrong cluster.
         cause = (
-            f"is of another cluster than this node, which is of {config.cluster_id} by "
+            f"belongs to a different cluster; this node's is {config.cluster_id}, according to "
             f"{config.directory}/meta.properties"
         )
-        remedy = (
-            ": either this is the wrong directory, or that the wrong address, in controller.quorum.bootstrap.servers "
-            "or .voters"
-        )
+        remedy = ": either the directory is wrong, or the address in controller.quorum.bootstrap.servers or .voters"
         _refused(quorum, node, cause, remedy, log_after_s=0.0)
     elif error == ErrorCode.INVALID_VOTER_KEY:
         voter = quorum.membership.voters.get(node.id)
         if voter is None or voter.key.directory_id is None:
             cause, remedy = f"is not controller {node.id}", ": its address in controller.quorum.voters is wrong"
         else:
-            cause = f"has not the directory.id by which this node knows it, {_text(voter.key.directory_id)}"
+            cause = f"does not have the directory.id that this node expects, {_text(voter.key.directory_id)}"
             remedy = _SAME_VOTERS
         _refused(quorum, node, cause, remedy)
     else:
-        _refused(quorum, node, f"refuses a request of this node: {error.name}")
+        _refused(quorum, node, f"rejects a request from this node: {error.name}")
     return False
 
 
@@ -68,7 +65,8 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
         quorum,
         node,
         "is behind the epoch of the quorum that this node has seen",
-        f", {epoch} and {quorum.epoch}: either that one has lost its metadata, or this node's is of another quorum",
+        f", {epoch} and {quorum.epoch}: either it has lost its metadata, or this node's metadata is from another "
+        "quorum",
     )
     return False
 
@@ -76,14 +74,14 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
 def on_accepted(quorum: Quorum, node: Node) -> None:
     """Records a response that is not a rejection."""
     quorum.connections.forget_refusals(node)
-    quorum.peer_errors.resolve(_refusal_of(node), "refuses nothing any more")
+    quorum.peer_errors.resolve(_refusal_of(node), "accepts requests again")
 
 
 def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
     """Reports a controller whose request is addressed to a different replica."""
     config = quorum.config
     if meant.id != config.node_id:
-        cause = f"takes this node for controller {meant.id}, but it is node {config.node_id}"
+        cause = f"mistakes this node for controller {meant.id}, but it is node {config.node_id}"
         remedy = ": an address in controller.quorum.voters, or in --initial-controllers of `format`, is wrong"
     else:
         cause = (
@@ -150,8 +148,10 @@ def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
         "clock",
         "the clock of this node",
         f"does not agree with that of controller {quorum.leader_id}",
-        detail=f", which is {abs(ahead_s):.0f} s {'ahead' if ahead_s > 0 else 'behind'}: records are deleted, and "
-        "transactions and tokens end, by the clocks of the nodes; let NTP set them",
+        detail=(
+            f", which is {abs(ahead_s):.0f} s {'ahead' if ahead_s > 0 else 'behind'}: retention and the expiry of "
+            "transactions and tokens depend on the nodes' clocks; synchronize them with NTP"
+        ),
     )
 
 
@@ -160,8 +160,8 @@ def on_duplicate_id(quorum: Quorum, replica_id: int, directories: tuple[Uuid | N
     quorum.peer_errors.report(
         ("duplicate id", replica_id),
         f"node.id={replica_id}",
-        f"is that of two processes, with directory.id {one} and {other}",
-        detail=": all nodes of a cluster differ in it",
+        f"is used by two processes, with directory.id {one} and {other}",
+        detail=": every node needs a unique id",
     )
 
 

@@ -244,9 +244,9 @@ class RaftDriver:
             if not isinstance(fault, DuplicateNodeIdError):  # its message already tells the operator everything
                 # An error of the host or of the quorum is not a bug, and needs no traceback.
                 if isinstance(fault, OSError | QuorumInvariantError):
-                    logger.critical("the metadata quorum's member fails: %s", fault)
+                    logger.critical("the Raft driver failed: %s", fault)
                 else:
-                    logger.critical("the metadata quorum's member fails: %r", fault, exc_info=fault)
+                    logger.critical("the Raft driver failed: %r", fault, exc_info=fault)
             self._fail_responses()
             if self._shutdown is not None and not self._shutdown.done():
                 self._shutdown.set_result(True)
@@ -541,7 +541,7 @@ class RaftDriver:
         running without new metadata."""
         if not self._is_out_of_space:
             self._is_out_of_space = True
-            logger.error("nothing can be added to the metadata log until there is room: %s", reason)
+            logger.error("cannot append to the metadata log until there is free space: %s", reason)
         await asyncio.sleep(NO_SPACE_RETRY_S)
 
     def _block_on(self, work: Awaitable[None]) -> None:
@@ -599,7 +599,7 @@ class RaftDriver:
     def _has_appended(self) -> None:
         if self._is_out_of_space:
             self._is_out_of_space = False
-            logger.info("there is room for the metadata log again")
+            logger.info("the metadata log has free space again")
 
     def _append_as_leader(self, effect: AppendAsLeader) -> None:
         self._log.append_as_leader(effect.batch, effect.epoch)

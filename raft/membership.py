@@ -169,7 +169,7 @@ def _start_add_voter(
         return add_voter_response(ErrorCode.REQUEST_TIMED_OUT, "the last change of the voters is not committed yet")
     key = ReplicaKey.of(request.voter_id, request.voter_directory_id)
     if key.id in voters:
-        return add_voter_response(ErrorCode.DUPLICATE_VOTER, f"there is a voter {key.id} already")
+        return add_voter_response(ErrorCode.DUPLICATE_VOTER, f"voter {key.id} already exists")
     endpoints = rpc.endpoints_of(request.listeners)
     address = endpoints.address(quorum.config.listener_name)
     assert address is not None
@@ -190,7 +190,7 @@ def on_api_versions_response(quorum: Quorum, event: ResponseArrived, response: A
         return True
     if response.error_code != ErrorCode.NONE:
         name = rpc.error_code(response.error_code).name
-        _finish_add(quorum, leader, ErrorCode.REQUEST_TIMED_OUT, f"voter {event.node.id} answered {name}")
+        _finish_add(quorum, leader, ErrorCode.REQUEST_TIMED_OUT, f"voter {event.node.id} responded with {name}")
         return False
     versions = rpc.supported_kraft_versions(response)
     level = quorum.membership.kraft_version

@@ -280,7 +280,7 @@ class Quorum:
             if self.state is state:
                 break
         else:
-            raise AssertionError(f"no rest in {self.state}")
+            raise AssertionError(f"polling does not settle in {self.state}")
         pending = (pending.expires_at_ms for pending in self.pending_fetches.values())
         self._deadline_ms = min(deadline_ms, *pending, INFINITY)
         effects, self._effects = self._effects, []
@@ -392,8 +392,9 @@ class Quorum:
     def truncate_to(self, offset: int) -> None:
         if offset < self.committed_offset:
             raise QuorumInvariantError(
-                f"the leader's log parts from ours at {offset}, below the high watermark: the quorum has lost metadata "
-                "that this node has applied. Restart the node to take the leader's. If that ends here again, start it "
+                f"the leader's log diverges from ours at {offset}, below the high watermark: the quorum has lost "
+                "metadata "
+                "that this node has applied. Restart the node to adopt the leader's log. If it fails again, start it "
                 "with empty directories"
             )
         self.outline.truncate_to(offset)

@@ -287,14 +287,13 @@ def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
         raise DuplicateNodeIdError(
             f"node.id={config.node_id} is taken: the controller at {node.host}:{node.port}, which leads the quorum, "
-            "has the same. Set another node.id for this node; all processes of a cluster differ in it, brokers and "
-            "controllers alike"
+            "has the same id. Set another node.id for this node; every broker and controller needs a unique one"
         )
     quorum.duplicate_id_epoch = max(quorum.duplicate_id_epoch, epoch)
     if quorum.log_throttle.is_due(("duplicate id", epoch), quorum.now.ms):
         logger.info(
-            "%s:%d says that node %d leads epoch %d, which is this node's id: waiting for another leader, or for "
-            "an answer of that one",
+            "%s:%d says that node %d leads epoch %d, which is this node's id: waiting for another leader, or for a "
+            "response from that one",
             node.host,
             node.port,
             config.node_id,
@@ -422,7 +421,7 @@ def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEp
     the same."""
     if snapshot_id in quorum.outline.snapshots:
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
-            logger.info("the leader names snapshot %s, which is here already", snapshot_id)
+            logger.info("the leader names snapshot %s, which this node already has", snapshot_id)
         return False
     follower.fetching_snapshot = FetchingSnapshot(snapshot_id)
     quorum.emit(BeginSnapshot(snapshot_id))

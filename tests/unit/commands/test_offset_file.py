@@ -54,7 +54,7 @@ def test_offsets_are_read_in_the_forms_that_tools_write(
         (b'{"topic": "a", "partition": 0, "offset": "5"}', "object 1: partition and offset must be numbers"),
         (b'{"topic": 5, "partition": 0, "offset": 5}', "object 1: topic and group must be texts"),
         (b'{"topic": "a",\n "partition": }', "line 1 has no JSON with topic, partition and offset"),
-        (b"\x1f\x8b", "this is packed with gzip, and not a file of offsets"),
+        (b"\x1f\x8b", "this is compressed with gzip, and not a file of offsets"),
     ],
 )
 def test_what_holds_no_offsets_is_told(data: bytes, why: str, tmp_path: Path) -> None:

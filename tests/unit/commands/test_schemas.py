@@ -54,7 +54,7 @@ def test_the_language_is_found(tmp_path: Path, name: str, text: str, language: s
     [
         (b'{"type": "string"}', "give --type"),
         (b" \r\n", "is empty"),
-        (gzip.compress(b"{}", mtime=0), "packed with gzip"),
+        (gzip.compress(b"{}", mtime=0), "compressed with gzip"),
         (b"Obj\x01\x04", "Avro's data"),
         (None, "cannot be read: No such file"),
     ],

@@ -40,7 +40,7 @@ def test_roles_apart() -> None:
     [
         (["process.roles=server"], "process.roles = server: must be one of broker, controller"),
         ([*CONTROLLER_ONLY, "process.roles="], "process.roles must contain"),
-        (["node.id=1", "broker.id=2"], "two names of one number"),
+        (["node.id=1", "broker.id=2"], "must be equal"),
         (["log.retention.ms=0"], "must not be 0"),
         (["log.roll.ms=0"], "log.roll.ms"),
         (["replica.fetch.wait.max.ms=40000"], "replica.socket.timeout.ms"),
@@ -57,15 +57,15 @@ def test_roles_apart() -> None:
         (["max.connections.per.ip=0"], "exceptions"),
         (["max.connections.per.ip.overrides=host"], "NAME:VALUE"),
         (["max.connections.per.ip.overrides=host:x"], "HOST:COUNT"),
-        (["max.connections.per.ip.overrides=h st:1"], "no host name"),
+        (["max.connections.per.ip.overrides=h st:1"], "not a host name"),
         (["max.connections.per.ip.overrides=a:1;b:2"], "separated by commas, not by semicolons"),
         (["listeners=PLAINTEXT://a:1;CONTROLLER://b:2"], "separated by commas, not by semicolons"),
-        (["listeners=PLAINTEXT://a:1 CONTROLLER://b:2"], "separated by commas, not by blanks"),
-        (["listener.security.protocol.map=A:SSL B:SSL"], "separated by commas, not by blanks"),
+        (["listeners=PLAINTEXT://a:1 CONTROLLER://b:2"], "separated by commas, not by whitespace"),
+        (["listener.security.protocol.map=A:SSL B:SSL"], "separated by commas, not by whitespace"),
         (["process.roles=broker;controller"], "separated by commas, not by semicolons"),
         (["controller.quorum.voters=1@a:1;2@b:2"], "separated by commas, not by semicolons"),
-        (["log.dirs=/no-such/a;/no-such/b"], "folders are separated by commas"),
-        (["log.dirs=/no-such/a: /no-such/b"], "folders are separated by commas"),
+        (["log.dirs=/no-such/a;/no-such/b"], "directories are separated by commas"),
+        (["log.dirs=/no-such/a: /no-such/b"], "directories are separated by commas"),
         (["connections.max.idle.ms=50"], "must be below connections.max.idle.ms"),
         (["cordoned.log.dirs=/elsewhere"], "not among log.dirs"),
         (["log.cleaner.threads=1000"], "1 MiB"),
@@ -78,9 +78,9 @@ def test_roles_apart() -> None:
         (["listener.security.protocol.map=PLAINTEXT:NONE"], "must be one of PLAINTEXT"),
         (["advertised.listeners=OTHER://localhost:1"], "no security protocol"),
         (["advertised.listeners=PLAINTEXT://0.0.0.0:9092"], "advertised.listeners=PLAINTEXT://localhost:9092"),
-        (["listeners=PLAINTEXT://0.0.0.0:9092"], "no address that anyone could connect to"),
+        (["listeners=PLAINTEXT://0.0.0.0:9092"], "not an address that clients can connect to"),
         (["inter.broker.listener.name=INTERNAL"], "INTERNAL is not in listener.security.protocol.map"),
-        (["inter.broker.listener.name=PLAINTEXT", "security.inter.broker.protocol=PLAINTEXT"], "exclude each other"),
+        (["inter.broker.listener.name=PLAINTEXT", "security.inter.broker.protocol=PLAINTEXT"], "mutually exclusive"),
         (["early.start.listeners=LATE"], "early.start.listeners"),
         ([*CONTROLLER_ONLY, "controller.quorum.voters=1:9093"], "ID@HOST:PORT"),
         ([*BROKER_ONLY, "controller.quorum.bootstrap.servers=localhost"], "HOST:PORT"),
@@ -125,7 +125,8 @@ def test_assignors_of_ones_own_are_left_out() -> None:
     package = "org.apache.kafka.coordinator.group.assignor"
     config = load_node_config(overrides=[f"group.consumer.assignors={package}.RangeAssignor,com.example.Mine,uniform"])
     assert config.warnings == [
-        "group.consumer.assignors: com.example.Mine is not served, and members that ask for it are refused; known are "
+        "group.consumer.assignors: com.example.Mine is not supported, and members that ask for it are rejected; "
+        "the assignors are "
         "uniform, range"
     ]
     assert served_assignors(config.config.group_consumer_assignors) == ("range", "uniform")
@@ -239,7 +240,7 @@ def test_a_listener_of_tls_needs_no_word_of_others() -> None:
 def test_who_ignored_the_protocols_before_tls_was_served_goes_on_in_plain_text() -> None:
     map_ = "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"
     config, warnings = load_node_config(overrides=[map_], insecure_ignore=["listener.security.protocol.map"])
-    assert "listener PLAINTEXT asks for SSL, and speaks plain text" in warnings[0]
+    assert "listener PLAINTEXT is configured for SSL, but serves plaintext" in warnings[0]
     assert config.advertised_listeners[0].security_protocol == "PLAINTEXT"
 
 
@@ -249,7 +250,9 @@ def test_controllers_do_not_log_in_by_what_only_their_leader_knows() -> None:
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
     )
     assert config_of(*of_controllers).is_controller
-    with pytest.raises(ConfigError, match=r"this one and 2@other:9093 could never log in to each other: use PLAIN"):
+    with pytest.raises(
+        ConfigError, match=r"this one and 2@other:9093 could never authenticate to each other: use PLAIN"
+    ):
         config_of(
             *(*of_controllers, "node.id=1", "process.roles=broker,controller"),
             *(
@@ -261,7 +264,7 @@ def test_controllers_do_not_log_in_by_what_only_their_leader_knows() -> None:
 
 def test_a_login_module_for_no_listener_is_told() -> None:
     warnings = load_node_config(overrides=["sasl.jaas.config=secret"]).warnings
-    assert warnings == ["sasl.jaas.config counts for no listener: it is listener.name.NAME.MECHANISM.sasl.jaas.config"]
+    assert warnings == ["sasl.jaas.config applies to no listener: write listener.name.NAME.MECHANISM.sasl.jaas.config"]
 
 
 def test_ignoring_what_is_not_there_is_warned_about() -> None:
@@ -274,7 +277,7 @@ def test_ignoring_what_is_not_there_is_warned_about() -> None:
     ("key", "said"),
     [
         ("listener.name.INTERNAL.ssl.client.auth", "write listener.name.internal.ssl.client.auth"),
-        ("listener.name.other.ssl.client.auth", "there is none of this name"),
+        ("listener.name.other.ssl.client.auth", "there is no listener with this name"),
         ("listener.name.internal.ssl.client.auth", None),
     ],
 )
@@ -282,12 +285,12 @@ def test_what_is_set_for_no_listener_is_told(key: str, said: str | None) -> None
     """Who asks for certificates there would otherwise believe that the listener does."""
     names = ("listeners=INTERNAL://:1", "listener.security.protocol.map=INTERNAL:SSL,CONTROLLER:PLAINTEXT")
     warnings = load_node_config(overrides=[*names, f"{key}=required"]).warnings
-    assert warnings == ([] if said is None else [f"{key} counts for no listener: {said}"])
+    assert warnings == ([] if said is None else [f"{key} applies to no listener: {said}"])
 
 
 def test_super_users_with_a_comma_between_them_are_told() -> None:
     warnings = load_node_config(overrides=[STANDARD, "super.users=User:CN=a,O=b;User:bob, User:admin"]).warnings
-    assert warnings == ["super.users: User:bob, User:admin counts as one user; write a semicolon between several"]
+    assert warnings == ["super.users: User:bob, User:admin counts as one user; separate several with semicolons"]
 
 
 def test_an_authorizer_that_is_not_served_is_told_alone() -> None:

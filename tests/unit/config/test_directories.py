@@ -48,9 +48,7 @@ def test_the_folder_with_more_in_it_is_used(
     assert config.log_dirs == [f"{tmp_path}/{used}"]
     other = BY_KAFKA if used == WRITTEN else WRITTEN
     assert len(warnings) == 1 and f"{tmp_path}/{used} is used, and not {tmp_path}/{other}" in warnings[0]
-    assert ("holds data of a node, too" in warnings[0]) == (
-        written == by_kafka == "meta.properties" or "/" in str(written)
-    )
+    assert ("also holds node data" in warnings[0]) == (written == by_kafka == "meta.properties" or "/" in str(written))
 
 
 def test_what_the_log_says_to_write_names_the_same_folder_without_a_word(tmp_path: Path) -> None:

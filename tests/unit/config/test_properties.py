@@ -203,7 +203,7 @@ def test_only_variables_that_name_a_key_count() -> None:
     }
     config, warnings = load(environ=environ)
     assert config.num_partitions == 7
-    assert warnings == ["environment variables that name no key are left out: KAFKA_BROKERS"]
+    assert warnings == ["environment variables that match no key are ignored: KAFKA_BROKERS"]
 
 
 def test_the_environment_can_be_left_out() -> None:

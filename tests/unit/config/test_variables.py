@@ -170,7 +170,7 @@ def test_what_clients_read_is_named_and_left_out() -> None:
         "KAFKA_SSL_TRUSTSTORE_LOCATION": "/truststore",
     }
     assert load_node_config(None, environ).warnings == [
-        "environment variables that name no key are left out: KAFKA_BOOTSTRAP_SERVERS, KAFKA_TOPIC",
+        "environment variables that match no key are ignored: KAFKA_BOOTSTRAP_SERVERS, KAFKA_TOPIC",
     ]
 
 

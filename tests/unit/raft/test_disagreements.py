@@ -65,7 +65,7 @@ def told(caplog: pytest.LogCaptureFixture, text: str) -> list[str]:
 def test_a_quorum_of_other_directory_ids_is_quiet_and_says_what_to_do(caplog: pytest.LogCaptureFixture) -> None:
     requests = refuse_all(Machine(), ErrorCode.INVALID_VOTER_KEY)
     assert requests < MINUTES * 60 * 20, "some in a second"
-    lines = told(caplog, "has not the directory.id by which this node knows it")
+    lines = told(caplog, "does not have the directory.id that this node expects")
     assert len(lines) == 2 * MINUTES
     assert uuid_to_string(directory_id(2)) in "".join(lines) and "--initial-controllers" in lines[0]
     assert len(caplog.messages) < 12 * MINUTES, Counter(caplog.messages)
@@ -107,7 +107,7 @@ def test_who_is_asked_for_another_replica_says_so(caplog: pytest.LogCaptureFixtu
     [line] = told(caplog, "controller 2 knows this node by directory.id")
     assert f"{uuid_to_string(directory_id(1, 1))}, but it has {uuid_to_string(directory_id(1))}, by /data/meta" in line
     ask_for_seconds(machine, rpc.vote_request(CLUSTER_ID, 0, key(2), key(3), machine.quorum.outline.end, True))
-    assert len(told(caplog, "controller 2 takes this node for controller 3, but it is node 1")) == 1
+    assert len(told(caplog, "controller 2 mistakes this node for controller 3, but it is node 1")) == 1
 
 
 def test_a_leader_that_means_another_replica_is_told_of(caplog: pytest.LogCaptureFixture) -> None:
@@ -115,7 +115,7 @@ def test_a_leader_that_means_another_replica_is_told_of(caplog: pytest.LogCaptur
     for _ in range(15):
         machine.ask(begin_request(2, 1, ReplicaKey(3)), BeginQuorumEpochResponse)
         machine.ms += 1000
-    assert len(told(caplog, "controller 2 takes this node for controller 3")) == 1
+    assert len(told(caplog, "controller 2 mistakes this node for controller 3")) == 1
 
 
 def test_voters_that_differ_between_nodes_are_told_of(caplog: pytest.LogCaptureFixture) -> None:
@@ -152,7 +152,7 @@ def test_two_processes_of_one_id_are_told_of_and_a_new_disk_is_not(caplog: pytes
         fetch(7, turn % 2)
         fetch(8, int(turn > 30))
     assert isinstance(machine.state, Leader)
-    [line] = told(caplog, "is that of two processes")
+    [line] = told(caplog, "is used by two processes")
     assert line.startswith("node.id=7 ")
 
 

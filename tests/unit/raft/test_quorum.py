@@ -353,7 +353,7 @@ def test_a_refusal_that_stays_is_told_once_a_minute(caplog: pytest.LogCaptureFix
     for _ in range(3500):
         machine.answer(FetchRequest, FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
         machine.wait(20)
-    told = f"node2:9002 is of another cluster than this node, which is of {CLUSTER_ID} by /data/meta.properties"
+    told = f"node2:9002 belongs to a different cluster; this node's is {CLUSTER_ID}, according to /data/meta.properties"
     assert [told in line for line in caplog.messages] == [True, True]
 
 
