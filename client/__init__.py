@@ -1,5 +1,5 @@
-"""A client of any Kafka cluster, for commands: Apache Kafka's from 2.8 on, or one of ours.
+"""A client for any Kafka cluster (Apache Kafka 2.8 or later, or Barnabas), used by the commands and the gateway.
 
-It knows `protocol` and no part of the node. Its connections block, for a command does one thing and ends: without an
-event loop it has started, asked and printed in less time than importing one takes. Start at `client`.
+It depends on `protocol` only. Its connections block, because a command does one thing and exits, and finishes in less
+time than importing an event loop takes. Start at `client.py`.
 """

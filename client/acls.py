@@ -1,4 +1,4 @@
-"""ACLs: what there are, new ones, and those to be removed. Counterpart: the part of KafkaAdminClient about ACLs."""
+"""Describes, creates and deletes ACLs. Counterpart: the ACL methods of KafkaAdminClient."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsRes
 
 
 class Pattern(NamedTuple):
-    """Which resources an ACL is about, or a request."""
+    """The resources that an ACL or a request applies to."""
 
     type: ResourceType
     name: str | None
@@ -22,7 +22,7 @@ class Pattern(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """Who may do what, and who may not."""
+    """Allows or denies an operation to a principal."""
 
     principal: str
     host: str
@@ -58,7 +58,7 @@ def describe_acls(client: Client, pattern: Pattern) -> dict[Pattern, list[Entry]
 
 
 def create_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> None:
-    """Raises Refused where the cluster refuses one of them."""
+    """Raises RefusedError if the cluster rejects any of them."""
     creations = [
         CreateAclsRequest.AclCreation(
             resource_type=pattern.type,
@@ -80,7 +80,7 @@ def create_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> N
 
 
 def delete_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> None:
-    """Removes the entries, or all that there are about the pattern if none is given."""
+    """Deletes the entries, or all entries of the pattern if none is given."""
     filters = [_filter(pattern, entry) for entry in entries] or [_filter(pattern, None)]
 
     def attempt() -> None:

@@ -1,6 +1,6 @@
-"""Other ways to brokers whose advertised addresses do not work from here.
+"""Replacement addresses for brokers whose advertised addresses are unreachable from here.
 
-Tools with `--zookeeper` never had to reach a broker, so their files may advertise `localhost` to another container.
+Tools with `--zookeeper` never had to reach a broker, so their setups may advertise `localhost` to another container.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _OVERRIDES: Final[ContextVar[Mapping[Address, Address] | None]] = ContextVar("ov
 
 @contextmanager
 def overriding_addresses(overrides: Mapping[Address, Address]) -> Iterator[None]:
-    """Has clients of this thread connect to the value in place of each key, within the block."""
+    """Within the block, clients of this thread connect to each value in place of its key."""
     token = _OVERRIDES.set(overrides)
     try:
         yield

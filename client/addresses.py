@@ -1,4 +1,4 @@
-"""`bootstrap.servers`: where a client begins. Counterpart: `ClientUtils.parseAndValidateAddresses`."""
+"""Parses `bootstrap.servers`. Counterpart: `ClientUtils.parseAndValidateAddresses`."""
 
 from __future__ import annotations
 
@@ -22,8 +22,7 @@ class Address(NamedTuple):
 
 
 def parse_addresses(text: str) -> list[Address]:
-    """Returns the addresses in a text such as `host:9092,[::1]:9092`. The name of a protocol in front (`PLAINTEXT://`)
-    is left out, as Kafka does."""
+    """Parses a list such as `host:9092,[::1]:9092`. A protocol prefix (`PLAINTEXT://`) is ignored, as in Kafka."""
     addresses = [_parse(entry.strip()) for entry in text.split(",") if entry.strip()]
     if not addresses:
         raise ClientError("No bootstrap server is given: it must be HOST:PORT, or several with commas between")
@@ -41,8 +40,8 @@ def _parse(entry: str) -> Address:
 
 
 def own_host_name() -> str:
-    """Returns the name that a node has which names no host, as Kafka does."""
+    """Returns the default host name of a node, as Kafka determines it."""
     if sys.platform == "darwin":
-        # A Mac's own name is whole, and to ask for the name of its address can take seconds, for an answer of no use.
+        # A Mac's host name is already fully qualified, and a reverse lookup can take seconds for a useless result.
         return socket.gethostname()
     return socket.getfqdn()

@@ -1,5 +1,4 @@
-"""The commands that messages tell users to run. They work when copied: about the same cluster, with the same login, and
-with odd names quoted for a shell."""
+"""Builds the commands that messages suggest. They work when pasted: same cluster, same credentials, shell quoting."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ from contextlib import contextmanager
 
 
 class _ConnectionOptions:
-    """How the command of this process reaches its cluster, as its user has said."""
+    """The connection options that the user gave to this process."""
 
     bootstrap: str | None = None
     command_config: str | None = None
@@ -17,7 +16,7 @@ class _ConnectionOptions:
 
 @contextmanager
 def advising_for(bootstrap: str | None, command_config: str | None) -> Iterator[None]:
-    """Has `command` return what reaches the same cluster, within the block."""
+    """Makes `command` include these connection options within the block."""
     _ConnectionOptions.bootstrap, _ConnectionOptions.command_config = bootstrap, command_config
     try:
         yield
@@ -26,9 +25,10 @@ def advising_for(bootstrap: str | None, command_config: str | None) -> Iterator[
 
 
 def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None) -> str:
-    """Returns a command of `barnabas` to copy. `names` are those of things in the cluster, and may be anything.
+    """Returns a `barnabas` command to paste. `names` are resource names, and may contain any character.
 
-    `bootstrap` is an address that is better than the one that the user gave."""
+    `bootstrap` replaces the address that the user gave.
+    """
     options = [
         word
         for option, value in (
@@ -44,7 +44,7 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
 
 
 def _quoted(word: str) -> str:
-    """Returns a word for a shell. Control characters are written as bash and zsh read them, so that none is printed."""
+    """Quotes a word for a shell. Control characters are escaped in the syntax of bash and zsh, so none is printed."""
     if word.isprintable():
         return shlex.quote(word)
     return f"$'{''.join(each if each.isprintable() and each not in _SPECIAL else _escaped(each) for each in word)}'"

@@ -41,7 +41,7 @@ def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
 
 
 def describe_of_type(client: Client, group: str, group_type: str) -> Group:
-    """Raises Refused with GROUP_ID_NOT_FOUND if there is no group of that type."""
+    """Raises RefusedError with GROUP_ID_NOT_FOUND if there is no group of that type."""
     return client.retry(lambda: _DESCRIBED[group_type](client, client.coordinator(group), group))
 
 

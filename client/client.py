@@ -1,9 +1,9 @@
-"""Asking a cluster: from a list of addresses to the node that can answer, and again while what is wrong may pass.
+"""The admin client's core: routes each request to the right node, and retries retriable errors.
 
-`ask` is one attempt, at any node, the controller, the coordinator of a group, or a node by its id. `persist` repeats
-whatever is done by several of them until it is done, or its time has run out; then the error tells the last cause, with
-the address. What the brokers advertise is where requests go that cannot be answered by just anybody, as with Kafka's
-clients. Counterpart: KafkaAdminClient, AdminMetadataManager, Metadata.
+`ask` is one attempt, sent to any node, the controller, a group coordinator or a node id. `retry` repeats a function of
+several such requests until it succeeds or times out; the error then names the last cause and the address. As in Kafka's
+clients, requests for a specific node go to its advertised address. Counterparts: KafkaAdminClient,
+AdminMetadataManager, Metadata.
 """
 
 from __future__ import annotations
@@ -45,16 +45,16 @@ _COORDINATED: Final = {
     OF_GROUP: ("__consumer_offsets", ErrorCode.GROUP_ID_NOT_FOUND),
     OF_TRANSACTION: ("__transaction_state", ErrorCode.TRANSACTIONAL_ID_NOT_FOUND),
 }
-"""Where coordinators write, and the error for an id of which they know nothing."""
+"""Each coordinator's internal topic, and its error for an unknown id."""
 CONTROLLERS: Final = 2
 """The endpoint type of controllers in DescribeCluster."""
 FIRST_SETUP_S: Final = 3.0
-"""How long the first attempt to connect may take, where there is time for a second. Each may take twice as long as the
-one before, so that a port that says nothing is soon told, and a slow one still reached."""
+"""The timeout of the first connection attempt, if there is time for a second. It doubles with each attempt, so that a
+silent port is reported soon and a slow one is still reached."""
 ONLY_NODE_S: Final = 5.0
-"""For how long the only node of a cluster is tried at an address that does not work, while it answers at another."""
+"""How long to retry the unreachable address of a cluster's only node while it responds at another."""
 ONE_OF_SEVERAL_S: Final = 15.0
-"""The same for one of several: it may have ended, and others take over once its session is over (9 s unless set)."""
+"""The same with several nodes: one may have died, and others take over when its session expires (9 s by default)."""
 
 
 class Node(NamedTuple):
@@ -64,7 +64,7 @@ class Node(NamedTuple):
 
 
 class ClusterMetadata(NamedTuple):
-    """What a node said of its cluster."""
+    """The cluster as one node reported it."""
 
     cluster_id: str | None
     controller_id: int
@@ -82,8 +82,7 @@ class Client:
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
-        """With `of_controllers` the addresses are those of controllers. `warn` is called once with what is being waited
-        for."""
+        """With `of_controllers`, the addresses are controllers. `warn` is called once with the reason for a wait."""
         self._bootstrap = tuple(bootstrap)
         self._settings = settings
         self.of_controllers = of_controllers
@@ -95,13 +94,13 @@ class Client:
         self._until: float | None = None
         self._has_answer = False
         self._advertised: dict[Address, int] = {}
-        """The nodes that the cluster has told of, by their addresses."""
+        """The node id of each advertised address."""
         self._reached: set[Address] = set()
-        """The addresses that have ever answered."""
+        """The addresses that have ever responded."""
         self._coordinated: set[int] = set()
-        """The kinds of coordinators whose topic is there."""
+        """The coordinator types whose internal topic exists."""
         self._failures: Counter[Address] = Counter()
-        """How often an address could not be reached in a row."""
+        """Consecutive connection failures per address."""
 
     def __enter__(self) -> Client:
         return self
@@ -115,26 +114,27 @@ class Client:
         self._connections.clear()
 
     def adopt(self, settings: Settings) -> None:
-        """Takes the login of other settings for new connections. Any thread may call it."""
+        """Uses the credentials of `settings` for new connections. Thread-safe."""
         self._settings = self._settings._replace(security=settings.security)
 
     @property
     def request_timeout_ms(self) -> int:
-        """The timeout that a node is told in requests that have one."""
+        """The value for the timeout field of requests."""
         return round(self._settings.request_timeout_s * 1000)
 
     def retry(self, attempt: Callable[[], T]) -> T:
-        """Returns what `attempt` returns, and calls it again as long as it fails for a reason that may pass.
+        """Calls `attempt` until it succeeds or fails with a non-retriable error, and returns its result.
 
-        Raises ClientError."""
+        Raises ClientError.
+        """
         if self._until is not None:
-            return attempt()  # of a larger one
+            return attempt()  # Nested: the outer call retries.
         began = self._clock()
         self._until = began + self._settings.api_timeout_s
         backoff_s = self._settings.backoff_s
         has_warned = False
         misled_since: float | None = None
-        """Since when nothing but a wrong address is in the way."""
+        """Since when a wrong advertised address has been the only obstacle."""
         try:
             while True:
                 attempt_began = self._clock()
@@ -168,10 +168,11 @@ class Client:
     def ask(
         self, request: Message, response_type: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
     ) -> M:
-        """Sends a request, and returns the answer.
+        """Sends a request and returns the response.
 
-        `to` is ANYONE, CONTROLLER, or the id of a node. `newest` and `oldest` are the versions in which the request can
-        be told. Raises ClientError. Error codes in the answer are for the caller."""
+        `to` is ANYONE, CONTROLLER or a node id. `newest` and `oldest` bound the API version. Raises ClientError. The
+        caller checks the error codes in the response.
+        """
         if to == ANYONE:
             return self._ask_anyone(request, response_type, newest, oldest)
         view = self.view()
@@ -202,7 +203,7 @@ class Client:
         return response
 
     def connection(self, address: Address) -> Connection:
-        """Returns a connection, for callers that want to know of the connection itself. Raises Unreachable."""
+        """Returns the shared connection to an address. Raises UnreachableError."""
         try:
             return self._connection(address)
         except AuthenticationError as error:
@@ -211,7 +212,7 @@ class Client:
             raise self._unreachable(address, error) from error
 
     def new_connection(self, address: Address) -> Connection:
-        """Returns a connection of the caller's own, for several questions at a time. Raises ClientError."""
+        """Returns a connection that the caller owns, for concurrent requests. Raises ClientError."""
         try:
             return self._open(address)
         except AuthenticationError as error:
@@ -220,9 +221,10 @@ class Client:
             raise self._unreachable(address, error) from error
 
     def reach_a_node(self) -> None:
-        """Connects to a node at the address where it wants its clients.
+        """Connects to some node at its advertised address.
 
-        Raises ClientError where none can be reached so: whoever produces or consumes would wait in vain."""
+        Raises ClientError if none is reachable there, because a producer or consumer would wait forever.
+        """
         failure: UnreachableError | None = None
         for node in sorted(self.view().nodes.values(), key=lambda node: node.address not in self._connections):
             try:
@@ -241,21 +243,22 @@ class Client:
         return self._view
 
     def fresh_view(self) -> ClusterMetadata:
-        """Asks again, and returns the same as `view`."""
+        """Refreshes the metadata, and returns the same as `view`."""
         self._view = None
         return self.view()
 
     def learn(self, response: MetadataResponse) -> ClusterMetadata:
-        """Takes what a broker has just said of the cluster for what is so, and returns it."""
+        """Updates the cached cluster metadata from a response, and returns it."""
         self._view = _view_of(response)
         self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
         return self._view
 
     def coordinator(self, key: str, kind: int = OF_GROUP, *, is_new: bool = False) -> Node:
-        """Returns the node that coordinates a group, or with OF_TRANSACTION what has this transactional id.
+        """Returns the coordinator of a group or, with OF_TRANSACTION, of a transactional id.
 
-        A cluster that is asked for its first coordinator makes the topic in which coordinators write. Only who is about
-        to have something written wants that, and says `is_new`; others hear by Refused that there is no such id."""
+        The first FindCoordinator request makes a cluster create the internal topic. Only callers that are about to
+        write want that, and pass `is_new`; others get a RefusedError saying that the id does not exist.
+        """
         from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
         if not is_new and kind not in self._coordinated:
@@ -273,7 +276,7 @@ class Client:
         return node
 
     def _check_coordinated(self, kind: int) -> None:
-        """Raises Refused if there never was a group, or a transaction, in the cluster."""
+        """Raises RefusedError if the cluster has never had a group, or a transaction."""
         name, unknown = _COORDINATED[kind]
         wanted = [MetadataRequest.MetadataRequestTopic(name=name)]
         (topic,) = self.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse).topics
@@ -331,9 +334,10 @@ class Client:
         return connection
 
     def _unreachable(self, address: Address, error: OSError) -> UnreachableError:
-        """Returns what to tell of an address that does not answer.
+        """Returns the error for an address that does not respond.
 
-        Where another address does, and this one never has, it is most often advertised.listeners that is wrong."""
+        If another address responds and this one never has, the usual cause is a wrong advertised.listeners.
+        """
         node = self._advertised.get(address)
         if node is None or address in self._reached or not self._connections:
             return UnreachableError(f"{address}: {_cause(error)}")
@@ -348,7 +352,7 @@ class Client:
         return whole_s if self._has_answer else min(whole_s, self._settings.contact_timeout_s)
 
     def _address_timeout_s(self) -> float:
-        """For how long a node is tried at an address that does not work, while the cluster answers."""
+        """How long to retry a node's unreachable address while the cluster responds."""
         try:
             return ONLY_NODE_S if len(self.view().nodes) == 1 else ONE_OF_SEVERAL_S
         except ClientError:
@@ -360,7 +364,7 @@ class Client:
 
 
 def _view_of(response: MetadataResponse) -> ClusterMetadata:
-    """Returns what a node said of its cluster. Raises NoBrokers where it knows of none."""
+    """Raises NoBrokersError if the response lists no broker."""
     check(response.error_code)
     if not response.brokers:
         raise NoBrokersError("The cluster has no brokers at this moment")
@@ -373,5 +377,5 @@ def _authentication_error(address: Address, error: AuthenticationError) -> Clien
 
 
 def _cause(error: OSError) -> str:
-    """Returns the text of an error without its number, which tells people nothing."""
+    """Returns the text of an error without its errno."""
     return error.strerror or str(error) or type(error).__name__

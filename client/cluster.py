@@ -1,5 +1,4 @@
-"""The cluster itself: its nodes, and the quorum behind its metadata. Counterparts: `Admin.describeCluster`,
-`Admin.describeMetadataQuorum`."""
+"""Brokers and the metadata quorum. Counterparts: `Admin.describeCluster`, `Admin.describeMetadataQuorum`."""
 
 from __future__ import annotations
 
@@ -36,7 +35,7 @@ def describe_brokers(client: Client, *, include_fenced: bool = False) -> list[Br
 
 
 def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, dict[int, list[str]]]:
-    """Returns the state of the quorum, and where each voter listens, as far as the cluster tells."""
+    """Returns the state of the quorum and the voters' endpoints, if the cluster reports them."""
     partition = DescribeQuorumRequest.PartitionData(partition_index=0)
     topic = DescribeQuorumRequest.TopicData(topic_name=METADATA_TOPIC_NAME, partitions=[partition])
     request = DescribeQuorumRequest(topics=[topic])
@@ -58,9 +57,10 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
 
 
 def observers_of(quorum: Quorum) -> list[Replica]:
-    """Returns the nodes that follow the quorum without a vote.
+    """Returns the observers of the quorum.
 
-    The leader tells for minutes of directories that are lost or replaced. Of each node only the last one counts."""
+    The leader keeps listing lost or replaced directories for minutes, so only the latest entry of each node counts.
+    """
     newest = {
         each.replica_id: each
         for each in sorted((*quorum.observers, *quorum.current_voters), key=lambda each: each.last_fetch_timestamp)
@@ -76,7 +76,8 @@ def unregister_broker(client: Client, broker: int) -> None:
 
 
 def unregister_controller(client: Client, controller: int) -> None:
-    """Removes a registration. As long as it stays, no feature level rises above those that the controller knew."""
+    """Removes a registration. While it exists, no feature level can rise above the levels that this controller
+    supported."""
     from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
 
     request = UnregisterControllerRequest(controller_id=controller)
@@ -87,7 +88,7 @@ def _unregister(client: Client, ask: Callable[[], UnregisterBrokerResponse | Unr
     def attempt() -> None:
         response = ask()
         if response.error_code == ErrorCode.REQUEST_TIMED_OUT:
-            raise RefusedError(ErrorCode.NOT_CONTROLLER)  # asked again, as Kafka's client does
+            raise RefusedError(ErrorCode.NOT_CONTROLLER)  # Retried, as in Kafka's client.
         check(response.error_code, response.error_message, "alter")
 
     client.retry(attempt)

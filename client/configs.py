@@ -16,9 +16,9 @@ GROUP: Final = 32
 SET: Final = 0
 DELETE: Final = 1
 STATIC: Final = 4
-"""Where a value comes from that a broker was started with."""
+"""The source of a value from a broker's static configuration."""
 DEFAULT: Final = 5
-"""Where a value comes from that nobody has set."""
+"""The source of a default value."""
 
 
 class Resource(NamedTuple):
@@ -32,7 +32,7 @@ Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 def describe_configs(
     client: Client, resources: Sequence[Resource], *, keys: Sequence[str] | None = None, synonyms: bool = False
 ) -> dict[Resource, list[Entry]]:
-    """Returns all settings of each resource, or some. Several brokers have to be asked one at a time."""
+    """Returns all or some settings of each resource. Brokers must be described one at a time."""
     if not resources:
         return {}
     owner = _owner(resources[0], ANYONE)
@@ -56,7 +56,7 @@ def describe_configs(
 
 
 def _names(resource: Resource) -> dict[str, str]:
-    """Returns the names of whatever a user must have the right to."""
+    """Returns the resource names to report in an authorization error."""
     kind = {TOPIC: "topic", GROUP: "group"}.get(resource.type)
     return {} if kind is None else {kind: resource.name}
 
@@ -69,7 +69,7 @@ def alter_configs(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Sets some settings, and sets others back to their defaults. All others stay."""
+    """Sets `changes` and resets `deletions` to their defaults. Other settings are kept."""
     from protocol.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
         IncrementalAlterConfigsResponse,
@@ -82,7 +82,7 @@ def alter_configs(
         resource_type=resource.type, resource_name=resource.name, configs=configs
     )
     request = IncrementalAlterConfigsRequest(resources=[altered], validate_only=validate_only)
-    # A controller changes the settings of any broker, also of one that is away.
+    # A controller changes the settings of any broker, even one that is down.
     owner = CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
 
     def attempt() -> None:
@@ -93,7 +93,7 @@ def alter_configs(
 
 
 def config_resources(client: Client) -> list[str]:
-    """Returns the names of subscriptions to client metrics."""
+    """Returns the names of the client metrics subscriptions."""
     from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 
     def attempt() -> list[str]:
@@ -105,7 +105,7 @@ def config_resources(client: Client) -> list[str]:
 
 
 def _owner(resource: Resource, otherwise: int) -> int:
-    """Returns whom to ask. A broker alone knows, and judges, its own settings."""
+    """Returns the node to send to. Only a broker itself can report and validate its settings."""
     if resource.type not in (BROKER, BROKER_LOGGER) or not resource.name:
         return otherwise
     if not resource.name.isascii() or not resource.name.isdigit():

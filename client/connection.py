@@ -1,7 +1,7 @@
-"""One connection to one node: versions are agreed on when it opens, then one request after the other.
+"""A blocking connection to one node. It negotiates API versions on opening, then sends one request at a time.
 
-Every step has until a moment in time, and what does not come by then is a TimeoutError. After any error the connection
-is of no more use, since nobody knows which answer would come next. Counterpart: NetworkClient, for one node.
+Every step has a deadline and raises TimeoutError after it. After any error the connection is unusable, because
+responses can no longer be matched to requests. Counterpart: NetworkClient, for one node.
 """
 
 from __future__ import annotations
@@ -44,8 +44,6 @@ _OTHERS: Final = {
 
 
 class InFlightRequest(NamedTuple):
-    """A request whose answer is still to come."""
-
     key: int
     version: int
     correlation_id: int
@@ -66,7 +64,7 @@ class Connection:
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
-        """Whether this side has logged in, or was served without."""
+        """Whether this side has authenticated, or was served without authentication."""
         self._socket = self._connect(until)
         try:
             context = security.tls()
@@ -83,10 +81,10 @@ class Connection:
             raise
 
     def ask(self, request: Message, until: float, newest: int | None = None, oldest: int = 0) -> Message:
-        """Sends a request in the newest version that both sides know, from `oldest` to `newest`, and returns the
-        answer.
+        """Sends a request in the newest common version from `oldest` to `newest`, and returns the response.
 
-        Raises OSError without an answer, and UnsupportedVersionError if there is no such version."""
+        Raises OSError without a response, and UnsupportedVersionError without a common version.
+        """
         version = agreed_version(api_key(request), self._ranges, newest)
         if version < oldest:
             raise UnsupportedVersionError(f"the peer knows version {version} of {request.SPEC.name} only")
@@ -109,7 +107,7 @@ class Connection:
 
     def _connect(self, until: float) -> socket.socket:
         host, port = self.address
-        # As bytes, names need none of the tables of international ones.
+        # Passing bytes avoids loading the IDNA tables.
         name = host.encode("ascii") if host.isascii() else host
         failures: list[OSError] = []
         for family, kind, protocol, _, address in socket.getaddrinfo(name, port, type=socket.SOCK_STREAM):
@@ -152,7 +150,7 @@ class Connection:
         try:
             return self._negotiate_versions(until)
         except ssl.SSLError as error:
-            # A server that does not accept our certificate says so only here.
+            # A server's rejection of our certificate only shows here.
             from client.credentials.handshakes import describe_handshake_error
 
             raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
@@ -170,20 +168,21 @@ class Connection:
         return agreement(response)
 
     def send(self, request: Message, until: float, newest: int | None = None) -> InFlightRequest:
-        """Sends a request whose answer `receive` returns later. Nothing else is to be asked before that.
+        """Sends a request. Call `receive` before sending another.
 
-        Raises OSError and UnsupportedVersionError."""
+        Raises OSError and UnsupportedVersionError.
+        """
         return self._send(request, agreed_version(api_key(request), self._ranges, newest), until)
 
     def receive(self, sent: InFlightRequest, until: float) -> Message:
-        """Returns the answer to the last request. Raises OSError."""
+        """Returns the response to the last request. Raises OSError."""
         try:
             return decode_response(*sent, self._frame(until))
         except DecodeError as error:
             raise ConnectionError(f"its answer cannot be read: {error}") from error
 
     def fileno(self) -> int:
-        """Returns the descriptor, which is readable once an answer comes."""
+        """Returns the descriptor, which becomes readable when a response arrives."""
         return self._socket.fileno()
 
     def _ask(self, request: Message, version: int, until: float) -> Message:

@@ -1,4 +1,4 @@
-"""Elections of leaders. Counterpart: `Admin.electLeaders`."""
+"""Leader elections. Counterpart: `Admin.electLeaders`."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ UNCLEAN: Final = 1
 def elect_leaders(
     client: Client, partitions: Collection[TopicPartition], election_type: int = PREFERRED
 ) -> tuple[list[TopicPartition], dict[TopicPartition, RefusedError]]:
-    """Makes the first replica of each partition its leader; if the election is UNCLEAN, any that is there, where there
-    is no leader.
+    """Elects each partition's preferred replica or, with UNCLEAN, any live replica of a leaderless partition.
 
-    Returns the partitions that have another leader now, and those that could not get theirs."""
+    Returns the partitions whose leader changed, and those whose election failed.
+    """
     wanted = [
         ElectLeadersRequest.TopicPartitions(topic=topic, partitions=numbers)
         for topic, numbers in by_topic(partitions).items()

@@ -1,4 +1,4 @@
-"""What can become of a request, for people to read: errors by name, with the cause and the address."""
+"""The client's exceptions, with readable messages that name the error, the cause and the address."""
 
 from __future__ import annotations
 
@@ -9,31 +9,31 @@ from protocol.errors import ErrorCode
 
 
 class ClientError(Exception):
-    """A request came to nothing. The text says what was asked, of whom, and why."""
+    """A request failed. The message names the request, the node and the cause."""
 
 
 class UnreachableError(ClientError):
-    """Nobody answered in time."""
+    """No node responded in time."""
 
 
 class WrongAddressError(UnreachableError):
-    """The cluster answers, and a node of it does not at the address where it wants its clients to connect."""
+    """The cluster responds, but one of its nodes is unreachable at its advertised address."""
 
 
 class NoBrokersError(UnreachableError):
-    """A node has answered, and knows of no broker yet."""
+    """A node responded, but knows no broker yet."""
 
 
 class LoginRefusedError(ClientError):
-    """The cluster does not accept the name and password, or the token."""
+    """Authentication failed: the cluster rejected the password or the token."""
 
 
 class UnsupportedApiError(ClientError):
-    """The node knows no version of the API that this client knows."""
+    """The node and this client have no version of the API in common."""
 
 
 class RefusedError(ClientError):
-    """A node has answered with an error code."""
+    """A node responded with an error code."""
 
     def __init__(
         self,
@@ -45,8 +45,8 @@ class RefusedError(ClientError):
         group: str | None = None,
         transactional_id: str | None = None,
     ) -> None:
-        """`operation` is what a user must have the right to, in the words of `barnabas acl`, and the names are what the
-        request was about: the code says which of them the user lacks it for."""
+        """`operation` is the required permission, as `barnabas acl` spells it. The names are the request's resources;
+        the code says which of them was denied."""
         self.code = code
         kind, name = {
             int(ErrorCode.TOPIC_AUTHORIZATION_FAILED): ("topic", topic),
@@ -55,12 +55,12 @@ class RefusedError(ClientError):
         }.get(code, ("cluster", None))
         is_known = operation and (name or code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         self.right = f"{operation} {kind} {name or ''}".rstrip() if is_known else None
-        """The right that is missing, as far as is known."""
+        """The missing permission, if known."""
         super().__init__(f"No right to {self.right}" if self.right else message or message_of(code))
 
     @property
     def is_passing(self) -> bool:
-        """Whether the same request may succeed a moment later, or at another node."""
+        """Whether the error is retriable, later or at another node."""
         return self.code in _PASSING
 
 
@@ -72,7 +72,7 @@ def name_of(code: int) -> str:
 
 
 def message_of(code: int) -> str:
-    """Returns a text for an error that came without one."""
+    """Returns the default message of an error code."""
     try:
         known = ErrorCode(code)
     except ValueError:
@@ -81,7 +81,7 @@ def message_of(code: int) -> str:
 
 
 def with_remedy(error: ClientError) -> str:
-    """Returns what the error says, and what to do, where the words of the cluster leave that open."""
+    """Returns the error's message, with a remedy where the cluster's message gives none."""
     if isinstance(error, WrongAddressError):
         return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
     if isinstance(error, UnreachableError):
@@ -93,7 +93,7 @@ def with_remedy(error: ClientError) -> str:
 
 
 def check(code: int, message: str | None = None, operation: str = "", **names: str | None) -> None:
-    """Raises Refused, which tells of the other arguments, unless the code is that of success."""
+    """Raises RefusedError with the other arguments, unless the code means success."""
     if code:
         raise RefusedError(code, message, operation, **names)
 
@@ -124,5 +124,5 @@ _PASSING: Final = frozenset(
         ErrorCode.CONCURRENT_TRANSACTIONS,
     }
 )
-"""These errors may pass. Left out are those that Kafka's admin client hands on at once, such as REQUEST_TIMED_OUT and
+"""The retriable errors, without those that Kafka's admin client reports at once, such as REQUEST_TIMED_OUT and
 UNKNOWN_TOPIC_OR_PARTITION."""

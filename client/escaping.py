@@ -1,4 +1,4 @@
-"""Makes text that strangers chose safe for people to read, in logs and terminals."""
+"""Escapes untrusted text for logs and terminals."""
 
 from __future__ import annotations
 
@@ -10,15 +10,14 @@ _KNOWN: Final = {"\n": "\\n", "\r": "\\r", "\t": "\\t"}
 
 
 def escape(text: str) -> str:
-    """Returns the text with every control character made visible. So a line stays a line, and a terminal stays as it
-    is."""
+    """Escapes every control character, so that the text stays on one line and cannot control a terminal."""
     if text.isprintable():
-        return text  # Nearly all texts are, and finding that out takes a tenth of the time.
+        return text  # True for nearly all texts, and ten times faster than escaping.
     return _CONTROL.sub(lambda match: _escaped(match.group()), text)
 
 
 def escape_lines(text: str) -> str:
-    """Does the same for a text of several lines, which stay lines."""
+    """Like `escape`, but keeps line breaks."""
     return "\n".join(escape(line) for line in text.split("\n"))
 
 

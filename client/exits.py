@@ -1,4 +1,4 @@
-"""How a command ends: its exit codes, and what it says where it cannot even begin."""
+"""The exit codes of commands, and the message for unusable input."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ FAILED: Final = 1
 UNUSABLE: Final = 2
 """The command line or the configuration cannot be used."""
 SIGNALLED: Final = 128
-"""The exit code of a process that a signal has ended is this and the signal's number, as shells have it."""
+"""A process ended by a signal exits with this plus the signal's number, as in shells."""
 
 
 def unusable(what: str, why: object) -> int:
-    """Says why on standard error, and returns the exit code."""
+    """Prints the reason on standard error, and returns the exit code."""
     from client.escaping import escape_lines
 
     sys.stderr.write("\n  ".join([f"barnabas: {what}:", *escape_lines(str(why)).split("\n")]) + "\n")

@@ -14,10 +14,10 @@ from protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeatu
 
 class Feature(NamedTuple):
     level: int
-    """What the cluster works by; 0 where the feature is off."""
+    """The finalized level; 0 if the feature is off."""
     lowest: int
     highest: int
-    """What the node that was asked could work by."""
+    """The highest level that the responding node supports."""
 
 
 def describe_features(client: Client, node: int = ANYONE) -> dict[str, Feature]:
@@ -36,7 +36,7 @@ def describe_features(client: Client, node: int = ANYONE) -> dict[str, Feature]:
 
 
 def upgrade_features(client: Client, levels: Mapping[str, int], *, is_trial: bool = False) -> None:
-    """Raises features to levels. A trial changes nothing, and fails where the change would."""
+    """Raises feature levels. A dry run changes nothing, but fails where the change would."""
     updates = [
         UpdateFeaturesRequest.FeatureUpdateKey(feature=name, max_version_level=level) for name, level in levels.items()
     ]

@@ -1,5 +1,5 @@
-"""What a broker has sent of a partition, as its readers see it: from where they are, without markers, and without what
-was aborted where they want committed records alone. Pure. Counterpart: CompletedFetch."""
+"""The fetched data of one partition as a consumer sees it: from its position on, without control batches and, under
+read_committed, without aborted records. Pure. Counterpart: CompletedFetch."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from protocol.wire import Buffer
 
 
 class Fetched(NamedTuple):
-    """Records of one partition, or an error, or the news that there are no more."""
+    """Records of one partition, an error, or the end of the log."""
 
     partition: TopicPartition
     start: int
-    """The offset that was asked for."""
+    """The fetch offset."""
     data: Buffer = b""
     aborted: Sequence[tuple[int, int]] = ()
-    """The first offset and the producer of each aborted transaction, where only committed records are wanted."""
+    """The first offset and the producer id of each aborted transaction, under read_committed."""
     error_code: int = 0
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
 
 
 def next_offset(fetched: Fetched) -> int:
-    """Returns where to go on behind all whole batches. Raises DecodeError where they are damaged."""
+    """Returns the offset after the last whole batch. Raises DecodeError for damaged batches."""
     offset = fetched.start
     for batch in iter_batches(fetched.data, partial_tail=True):
         offset = max(offset, batch.next_offset)
@@ -43,7 +43,7 @@ def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordB
     aborted = list(fetched.aborted)
     heapify(aborted)
     aborting: set[int] = set()
-    """The producers whose records are to be left out until the end of their transactions comes."""
+    """The producers whose records are skipped until their abort marker."""
     for batch in iter_batches(fetched.data, partial_tail=True):
         if checks_crc and not batch.is_valid_crc():
             raise DecodeError(f"the batch at offset {batch.base_offset} is damaged: its checksum is another")

@@ -1,7 +1,7 @@
-"""Consumer groups: which there are, who is in them, and what they have read.
+"""Lists, describes and deletes groups, and reads and commits their offsets.
 
-All types of group are described in one shape. `share_groups.py` and `streams_groups.py` fill it for theirs, and
-`any_group.py` finds a group of unknown type. Counterpart: the part of KafkaAdminClient about groups.
+All group types are described by one structure. `share_groups.py` and `streams_groups.py` fill it for their types, and
+`any_group.py` finds a group of unknown type. Counterpart: the group methods of KafkaAdminClient.
 """
 
 from __future__ import annotations
@@ -92,12 +92,12 @@ class Member(NamedTuple):
     host: str
     assignment: list[TopicPartition]
     epoch: int | None = None
-    """The epoch of the member; None in classic groups, and so is the target."""
+    """The member epoch. It is None in classic groups, as is the target."""
     target: list[TopicPartition] | None = None
     subscribed: Sequence[str] = ()
-    """The topics that it asks for by name, as far as the coordinator tells."""
+    """The topics that it subscribes to by name, if the coordinator reports them."""
     protocol: str = CLASSIC
-    """Members of one group may use both protocols, while its applications change from one to the other."""
+    """A group may mix both protocols while its applications migrate."""
     worker: StreamsMember | None = None
 
     @property
@@ -114,7 +114,7 @@ class Group(NamedTuple):
     epoch: int | None = None
     target_epoch: int | None = None
     is_simple: bool = False
-    """Whether it has only offsets, and never had members: its consumers choose their partitions themselves."""
+    """Whether it has only offsets and never had members, because its consumers assign partitions manually."""
     type: str = CLASSIC
     other_protocol: str | None = None
     """The protocol type of a classic group that reads no topics, such as `connect`."""
@@ -154,9 +154,10 @@ def list_all_groups(client: Client, states: Collection[str] = (), types: Collect
 
 
 def describe_group(client: Client, group: str) -> Group:
-    """Returns a group of consumers and its members.
+    """Returns a consumer group and its members.
 
-    Raises Refused with GROUP_ID_NOT_FOUND if it is not there. Older clusters say that such a group is DEAD."""
+    Raises RefusedError with GROUP_ID_NOT_FOUND if it does not exist. Older clusters report such a group as DEAD.
+    """
     found = describe_coordinated(client, group)
     if found.other_protocol is not None:
         raise RefusedError(
@@ -166,7 +167,7 @@ def describe_group(client: Client, group: str) -> Group:
 
 
 def describe_coordinated(client: Client, group: str) -> Group:
-    """Does as `describe_group` does, and returns classic groups of other protocols too."""
+    """Like `describe_group`, but also returns classic groups of other protocols."""
 
     def attempt() -> Group:
         coordinator = client.coordinator(group)
@@ -236,7 +237,7 @@ def _describe_classic_group(client: Client, coordinator: Node, group: str) -> Gr
 
 
 def assigned_in(assignment: bytes) -> list[TopicPartition]:
-    """Returns what the leader of a classic group has assigned to a member; nothing where that cannot be read."""
+    """Parses the assignment of a classic group's member; empty if it cannot be parsed."""
     try:
         found, _ = decode_versioned(ConsumerProtocolAssignment, assignment, allow_newer=True)
     except DecodeError:
@@ -245,7 +246,7 @@ def assigned_in(assignment: bytes) -> list[TopicPartition]:
 
 
 def subscribed_in(metadata: bytes) -> list[str]:
-    """Returns the topics that a member of a classic group has asked for; none where that cannot be read."""
+    """Parses the subscribed topics of a classic group's member; empty if they cannot be parsed."""
     try:
         found, _ = decode_versioned(ConsumerProtocolSubscription, metadata, allow_newer=True)
     except DecodeError:
@@ -254,7 +255,7 @@ def subscribed_in(metadata: bytes) -> list[str]:
 
 
 def committed(client: Client, group: str) -> dict[TopicPartition, Position]:
-    """Returns all positions that the group has stored."""
+    """Returns all committed offsets of the group."""
     from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
     request = OffsetFetchRequest(group_id=group, topics=None)
@@ -286,7 +287,7 @@ def commit(
     member: tuple[str, int] = ("", -1),
     metadata: Mapping[TopicPartition, str] | None = None,
 ) -> None:
-    """Stores positions for a group. `member` is an id and a generation; without one the group must have no members."""
+    """Commits offsets for a group. `member` is an id and a generation; without it the group must be empty."""
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
@@ -328,7 +329,7 @@ def delete_group(client: Client, group: str) -> None:
 def delete_offsets(client: Client, group: str, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
     """Deletes the positions of partitions, and returns an error code for each.
 
-    Raises Refused for the group as a whole."""
+    Raises RefusedError for the group as a whole."""
     from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
 
     topics: dict[str, OffsetDeleteRequest.OffsetDeleteRequestTopic] = {}

@@ -1,7 +1,7 @@
-"""Ctrl-C ends a command at once, with exit code 130, as shells have it.
+"""Makes Ctrl-C end a command at once, with the shells' exit code 130.
 
-No KeyboardInterrupt is raised: where it meets the start of an extension module, that crashes, and where it meets a
-callback, it is printed and lost. A command that would leave something behind says so by `cleanup_on_interrupt`.
+No KeyboardInterrupt is raised: it crashes an extension module that is initializing, and is printed and lost in a
+callback. A command that needs to clean up uses `cleanup_on_interrupt`.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ _steps: Final[list[Callable[[], object]]] = []
 
 
 def end_at_ctrl_c() -> None:
-    """Is called once, before a command begins. Who has started it with Ctrl-C ignored wants to have it so."""
+    """Called once before a command starts. If the parent process ignores Ctrl-C, it stays ignored."""
     if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
         signal.signal(signal.SIGINT, _end)
 
 
 @contextmanager
 def cleanup_on_interrupt(step: Callable[[], object]) -> Iterator[None]:
-    """Has `step` done where Ctrl-C ends the process inside of the block."""
+    """Runs `step` if Ctrl-C ends the process inside the block."""
     _steps.append(step)
     try:
         yield
@@ -35,10 +35,10 @@ def cleanup_on_interrupt(step: Callable[[], object]) -> Iterator[None]:
 
 
 def _end(number: int, frame: FrameType | None) -> None:
-    signal.signal(signal.SIGINT, lambda *_: os._exit(INTERRUPTED))  # Who presses it twice does not want to wait.
+    signal.signal(signal.SIGINT, lambda *_: os._exit(INTERRUPTED))  # A second Ctrl-C exits without waiting.
     for step in reversed(_steps):
         with suppress(Exception):
             step()
     with suppress(Exception):
-        sys.stdout.flush()  # Lines that were begun are ended.
+        sys.stdout.flush()  # Completes partly written lines.
     os._exit(INTERRUPTED)

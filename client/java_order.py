@@ -1,6 +1,6 @@
-"""The order in which Java's HashMap tells its entries, where Kafka's tools print them so, or the first one counts.
+"""The iteration order of Java's HashMap, for where Kafka's tools print in that order or take the first entry.
 
-Scripts compare lines that were printed before, such as the settings of a topic.
+Scripts compare such output, for example a topic's settings, with earlier output.
 """
 
 from __future__ import annotations
@@ -14,10 +14,11 @@ T = TypeVar("T")
 
 
 def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
-    """Returns the items in the order in which a HashMap has them.
+    """Returns the items in a HashMap's iteration order.
 
-    `name` gives the key of an item, or its hash. `items` are in the order in which they are put in. The map is made
-    with `capacity`, at least."""
+    `name` gives an item's key or its hash. `items` are in insertion order, and `capacity` is the map's initial
+    capacity.
+    """
     entries = list(items)
     size = 1
     while size < capacity:

@@ -1,4 +1,4 @@
-"""How far a group has read each partition, and who of its members reads it."""
+"""Consumer lag: a group's position in each partition, and the member that reads it."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ class PartitionLag(NamedTuple):
     position: Position | None
     """None where the group has committed nothing."""
     end: int | None
-    """The end of the log; None where nobody tells."""
+    """The log end offset; None if unknown."""
     member: Member | None
-    """None in a share group, where no member has a partition for itself."""
+    """None in a share group, where no member owns a partition."""
     start: int | None = None
-    """The start of the log, where it was asked for."""
+    """The log start offset, if requested."""
     sharers: Sequence[Member] = ()
     """The members of a share group that read the partition."""
 
     @property
     def lag(self) -> int | None:
-        """How many records are left; None where nobody knows. Without a position that depends on auto.offset.reset of
-        whoever reads next, unless there are no records."""
+        """The number of records left; None if unknown. Without a committed offset it depends on the next consumer's
+        auto.offset.reset, unless the log is empty."""
         if self.position is not None and self.position.lag is not None:
             return self.position.lag
         if self.end is None:
@@ -39,8 +39,8 @@ class PartitionLag(NamedTuple):
 
 
 def describe_lag(client: Client, group: Group) -> list[PartitionLag]:
-    """Returns the partitions of each member, from the one that has most, and then those that nobody reads and the group
-    has read: what Kafka's command shows."""
+    """Returns the rows of Kafka's command: the partitions of each member, largest assignment first, then unassigned
+    partitions with a committed offset."""
     positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
         (member, sorted(member.assignment))
@@ -79,8 +79,8 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns all partitions of the topics that a group reads, each with its leader: those of the `known` partitions,
-    and those that its members were given, are to get or have asked for."""
+    """Returns all partitions, with their leaders, of a group's topics: those of the `known` partitions, and those in
+    its members' assignments, target assignments and subscriptions."""
     topics = {each.topic for each in known}
     for member in group.members:
         topics.update(member.subscribed, (each.topic for each in (*member.assignment, *(member.target or ()))))

@@ -1,4 +1,4 @@
-"""Lists of names in sentences for people, which stay short however many names there are."""
+"""Abbreviates lists of names for messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The log directories of brokers, and how much is in them. Counterpart: `Admin.describeLogDirs`."""
+"""The log directories of brokers and their sizes. Counterpart: `Admin.describeLogDirs`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Directory(NamedTuple):
     error: int
     """The error code of a directory that is offline, or 0."""
     total_bytes: int | None
-    """How much its disk holds; None where the cluster does not tell."""
+    """The capacity of its disk; None if not reported."""
     usable_bytes: int | None
     sizes: dict[TopicPartition, int]
     """The replicas in it with their sizes."""
@@ -26,8 +26,8 @@ class Directory(NamedTuple):
 def describe_log_dirs(
     client: Client, brokers: Iterable[int], partitions: Collection[TopicPartition] | None = None
 ) -> tuple[list[Directory], dict[int, ClientError]]:
-    """Returns the directories of brokers, with those of the partitions that lie there, or with all; and why brokers did
-    not tell theirs. No broker is asked twice."""
+    """Returns each broker's directories with the given partitions (or all), and the errors of brokers that failed.
+    Nothing is retried."""
     wanted = [
         DescribeLogDirsRequest.DescribableLogDirTopic(topic=topic, partitions=numbers)
         for topic, numbers in by_topic(partitions or ()).items()
@@ -46,8 +46,8 @@ def describe_log_dirs(
 def leader_sizes(
     client: Client, leaders: Mapping[TopicPartition, int | None], *, asks_for_all: bool = False
 ) -> dict[TopicPartition, int]:
-    """Returns how much the leader of each partition has of it, as far as brokers tell. With `asks_for_all` the question
-    is short, and the answer has all that brokers have."""
+    """Returns each partition's size on its leader, where reported. With `asks_for_all`, the request is short and the
+    response covers all partitions."""
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())
     return {

@@ -36,14 +36,14 @@ class JoinOptions(NamedTuple):
 
 class Membership:
     def __init__(self, application: JoinOptions, client: Client, patient: Client) -> None:
-        """`patient` joins and syncs, so its requests must outlast a rebalance."""
+        """`patient` sends JoinGroup and SyncGroup, so its request timeout must outlast a rebalance."""
         self._application = application
         self._client = client
         self._patient = patient
         self._coordinator: Node | None = None
         self.generation = -1
         self.protocol = application.protocol
-        """The group has chosen it for this generation."""
+        """The protocol that the group chose for this generation."""
         self.member_id = ""
         """It is empty while the coordinator does not know this member."""
 
@@ -113,7 +113,7 @@ class Membership:
         self._ask(self._client, request, HeartbeatResponse)
 
     def leave(self, client: Client) -> None:
-        """Another thread may call it, with its own client. A member that is gone already stays so."""
+        """Another thread may call it with its own client. It does nothing if the member has already left."""
         own = self._application
         member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=own.instance_id)
         request = LeaveGroupRequest(group_id=own.group, members=[member])

@@ -1,4 +1,4 @@
-"""Offsets of partitions, asked of their leaders. Counterpart: `Admin.listOffsets`."""
+"""Lists partition offsets at their leaders. Counterpart: `Admin.listOffsets`."""
 
 from __future__ import annotations
 
@@ -18,12 +18,11 @@ MAX_TIMESTAMP: Final = -3
 EARLIEST_LOCAL: Final = -4
 LATEST_TIERED: Final = -5
 _SINCE: Final = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9}
-"""The version of ListOffsets that first knows this place."""
+"""The first ListOffsets version that supports each special timestamp."""
 CLIENT: Final = -1
-"""The replica id of a client that is no replica."""
+"""The replica id of a consumer."""
 ANY_REPLICA: Final = -2
-"""The replica id of whoever looks for a fault: a replica that does not lead answers as well, and tells its log's
-end."""
+"""The debugging replica id: followers respond too, with their log end offset."""
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 
@@ -32,13 +31,13 @@ Offsets: TypeAlias = dict[TopicPartition, int]
 
 class Offset(NamedTuple):
     offset: int
-    """The offset; UNKNOWN where no record is as late as was asked."""
+    """UNKNOWN if no record is as late as the requested time."""
     timestamp: int
 
 
 def leaders(client: Client, topics: Collection[str], operation: str = "describe") -> dict[TopicPartition, int | None]:
-    """Returns all partitions of topics, each with the id of its leader if it has one. Topics that are not there have
-    none. `operation` is the right that the caller's next requests need; it includes the right to describe."""
+    """Returns all partitions of the topics with their leader ids, if any. Missing topics have no partitions.
+    `operation` is the permission that the caller needs next, which implies Describe."""
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
 
@@ -58,8 +57,7 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 
 
 def list_offsets(client: Client, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
-    """Returns the offset at a time in milliseconds, or at one of the places above, for each partition that has a
-    leader."""
+    """Returns the offset at a time in milliseconds, or at a special timestamp, for each partition that has a leader."""
 
     def attempt() -> dict[TopicPartition, Offset]:
         by_leader: dict[int, dict[TopicPartition, int]] = {}
@@ -75,8 +73,7 @@ def list_offsets(client: Client, wanted: Mapping[TopicPartition, int]) -> dict[T
 
 
 def offsets_at(client: Client, partitions: Collection[TopicPartition], place: int) -> Offsets:
-    """Returns the offset of each partition at a time or place, as `list_offsets` does. Raises ClientError where a
-    partition has no leader."""
+    """Like `list_offsets`, with one timestamp for all. Raises ClientError if a partition has no leader."""
     found = list_offsets(client, dict.fromkeys(partitions, place))
     for partition in partitions:
         if partition not in found:
@@ -87,15 +84,15 @@ def offsets_at(client: Client, partitions: Collection[TopicPartition], place: in
 def offsets_since(
     client: Client, partitions: Collection[TopicPartition], timestamp_ms: int
 ) -> tuple[Offsets, list[TopicPartition]]:
-    """Returns the first offset of each partition from a time on. Partitions without a record as late as that are told
-    beside, and have the offset of their end."""
+    """Returns each partition's first offset at or after a time. Partitions without such a record get their end offset,
+    and are also returned separately."""
     offsets = offsets_at(client, partitions, timestamp_ms)
     late = [partition for partition, offset in offsets.items() if offset == UNKNOWN]
     return offsets | offsets_at(client, late, LATEST), late
 
 
 def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
-    """Returns the offsets, moved to the beginning or the end of their logs where they lie outside."""
+    """Clamps the offsets to the start and end of their logs."""
     first, end = offsets_at(client, wanted.keys(), EARLIEST), offsets_at(client, wanted.keys(), LATEST)
     return {partition: min(max(offset, first[partition]), end[partition]) for partition, offset in wanted.items()}
 
@@ -103,10 +100,11 @@ def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
 def offsets_from(
     client: Client, broker: int, wanted: Mapping[TopicPartition, int], *, isolation: int = 0, replica_id: int = CLIENT
 ) -> dict[TopicPartition, Offset]:
-    """Returns offsets as one broker knows them; none of partitions that it does not tell of.
+    """Returns offsets from one broker, omitting partitions that it does not report.
 
-    LATEST is the high watermark for a client, the last stable offset for one that reads what is committed, and for
-    ANY_REPLICA the end of the broker's own log."""
+    LATEST is the high watermark for a consumer, the last stable offset under read_committed, and the broker's log end
+    offset for ANY_REPLICA.
+    """
     request = _request(client, wanted)
     request.isolation_level, request.replica_id = isolation, replica_id
     response = client.ask(request, ListOffsetsResponse, broker, oldest=max(_oldest(wanted), 2 if isolation else 0))
@@ -138,7 +136,7 @@ def _request(client: Client, wanted: Mapping[TopicPartition, int]) -> ListOffset
 
 
 def _oldest(wanted: Mapping[TopicPartition, int]) -> int:
-    """Returns the first version that knows all places that are wanted."""
+    """Returns the first version that supports all requested timestamps."""
     return max((_SINCE.get(timestamp, 0) for timestamp in wanted.values()), default=0)
 
 

@@ -1,4 +1,4 @@
-"""Packages that are optional: how to have them beside this program, whichever way it was installed."""
+"""How to install optional packages, for each way in which this program may be installed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from importlib.util import find_spec
 
 
 def install_command(package: str) -> str:
-    """Returns the command that puts a package into the environment of this process. uv makes those without pip."""
+    """Returns the command that installs a package into this process's environment. uv's environments have no pip."""
     python = shlex.quote(sys.executable)
     if find_spec("pip") is None:
         return f"uv pip install --python {python} {package}"

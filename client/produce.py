@@ -1,4 +1,4 @@
-"""Writes single records, for commands that have one to write. It is no producer: nothing is batched or repeated."""
+"""Kafka's default partitioner, and writing a single record without batching, retries or a producer id."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 
 NAMES_TOPICS = 12
-"""The last version of Produce in which topics have their names."""
+"""The last Produce version that identifies topics by name."""
 _FACTOR = 0x5BD1E995
 _SEED = 0x9747B28C
 _INT = 0xFFFFFFFF
 
 
 def write_record(client: Client, partition: TopicPartition, record: Record) -> int:
-    """Returns the offset of the record, once all replicas in sync have it. Raises ClientError."""
+    """Returns the record's offset once all in-sync replicas have it. Raises ClientError."""
     leader = leaders(client, [partition.topic], "write").get(partition)
     if leader is None:
         raise UnreachableError(f"The partition {partition} is not there, or has no leader")

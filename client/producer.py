@@ -1,7 +1,7 @@
 """An idempotent producer for callers that have many records at once and wait for their offsets.
 
-It sends one batch for each partition at a time, with acks=all. It repeats a batch under the same sequence number, so
-the broker stores it once. A `Producer` serves one thread at a time, with any `Client` of its cluster and login.
+It sends one batch for each partition at a time, with acks=all. It retries a batch with the same sequence number, so the
+broker stores it once. A `Producer` serves one thread at a time, with any `Client` of its cluster and login.
 Counterparts: KafkaProducer, Sender, TransactionManager.
 """
 
@@ -27,7 +27,7 @@ from protocol.records.record import Header, increment_sequence
 BATCH_BYTES: Final = 256 << 10
 RECORD_OVERHEAD_BYTES: Final = 16
 LEADERS_S: Final = 5.0
-"""For so long the producer relies on a topic's partitions and leaders, unless a broker contradicts them."""
+"""How long a topic's partitions and leaders are cached, unless a broker contradicts them."""
 TOPICS_MAX: Final = 100
 SEQUENCES_MAX: Final = 10_000
 """With more partitions than this the producer starts again under a new id."""
@@ -43,7 +43,7 @@ _UNDECIDED: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 )
-"""A producer tries again after these, beyond the errors that any client does."""
+"""Errors that a producer retries in addition to the usual ones."""
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
@@ -77,7 +77,7 @@ class NoSuchPartitionError(ClientError):
 class _Batch:
     def __init__(self, indexes: list[int]) -> None:
         self.indexes = indexes
-        """The places of its records in the caller's list."""
+        """The indexes of its records in the caller's list."""
         self.data: bytes | None = None
         """Set by the first attempt, and sent unchanged by all others."""
         self.producer_id = -1
@@ -115,7 +115,7 @@ class Producer:
     def write(self, client: Client, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
         """Returns the outcome of each record. Records of one partition keep their order.
 
-        A record that fails with Unreachable may be in the log. Raises ClientError if the topic cannot be used."""
+        A record that fails with UnreachableError may be in the log. Raises ClientError if the topic cannot be used."""
         named = max((each.partition for each in records if each.partition is not None), default=0)
         if named >= len(self._leaders_of(client, topic)):
             self._leaders.pop(topic, None)  # The topic may have grown.
@@ -202,7 +202,7 @@ class Producer:
         return batch.data
 
     def _settle(self, call: _Call, response: ProduceResponse.PartitionProduceResponse) -> ClientError | None:
-        """Takes in the answer for one batch. Returns its error if the batch must be sent again after a pause."""
+        """Handles the response for one batch. Returns its error if the batch must be retried after a backoff."""
         partition, code = response.index, response.error_code
         if not code:
             self._succeed(call, response)
@@ -256,7 +256,7 @@ def _fetch_leaders(client: Client, topic: str) -> dict[int, int | None]:
 def _new_identity(client: Client, topic: str) -> tuple[int, int]:
     response = client.ask(InitProducerIdRequest(transactional_id=None), InitProducerIdResponse, newest=4)
     code = response.error_code
-    # The right to write to any topic is enough for an id, so that is the missing right.
+    # Write permission on any topic suffices for a producer id, so that is the missing ACL.
     is_refused = code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     check(ErrorCode.TOPIC_AUTHORIZATION_FAILED if is_refused else code, operation="write", topic=topic)
     return response.producer_id, response.producer_epoch

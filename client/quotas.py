@@ -28,7 +28,7 @@ ANYONE: Final = AnyName()
 def describe_quotas(
     client: Client, wanted: Mapping[str, str | AnyName | None], *, is_strict: bool = True
 ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
-    """Returns the entities that have these types, and no others unless it is not strict, each with its quotas."""
+    """Returns the quotas of the entities that have these types and, if strict, no others."""
     components = [
         DescribeClientQuotasRequest.ComponentData(
             entity_type=kind,

@@ -1,8 +1,7 @@
-"""Reads partitions from their leaders without a group, so that nothing comes into being in the cluster.
+"""Fetches partitions from their leaders without a group, so it leaves no state in the cluster.
 
-Each leader has a connection of its own with one request under way, and the next one leaves before the caller has gone
-through what came. What keeps a partition from being read is told, and tried again: it may pass. Counterparts: Fetcher,
-and FetchRequestManager.
+Each leader has its own connection with one request in flight, and the next request is sent before the caller processes
+the last response. Retriable errors are reported and retried. Counterparts: Fetcher, FetchRequestManager.
 """
 
 from __future__ import annotations
@@ -24,19 +23,19 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import UnsupportedVersionError
 
 NAMES_TOPICS: Final = 12
-"""The last version of Fetch in which topics have their names."""
+"""The last Fetch version that identifies topics by name."""
 SILENCE_S: Final = 10.0
-"""How long a broker may say nothing, beyond the time for which it was told to wait for records."""
+"""How long a broker may stay silent beyond the fetch's maximum wait."""
 ANSWER_S: Final = 30.0
-"""How long an answer may take that has begun."""
+"""How long a response may take once it has begun."""
 PAUSE_S: Final = 0.2
-"""Between two attempts at what may pass."""
+"""The retry backoff."""
 MISSING_S: Final = 5.0
-"""A topic that is unknown for so long is gone. One that is new may be unknown to some brokers."""
+"""A topic that is unknown for this long does not exist. A new one may briefly be unknown to some brokers."""
 
 
 class FetchConfig(NamedTuple):
-    """How to fetch, in the words of Kafka's consumers."""
+    """The fetch settings of Kafka's consumers."""
 
     max_wait_ms: int = 500
     min_bytes: int = 1
@@ -45,21 +44,19 @@ class FetchConfig(NamedTuple):
     is_committed: bool = False
     rack: str = ""
     creates_topics: bool = False
-    """Whether the cluster may make a topic that is not there, if it makes topics by itself."""
+    """Whether the cluster may auto-create a missing topic."""
 
 
 class _BrokerConnection:
-    """A connection to a broker."""
-
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self.sent: InFlightRequest | None = None
         self.asked: dict[TopicPartition, int] = {}
-        """The offsets that the request under way is for."""
+        """The fetch offsets of the request in flight."""
         self.due = 0.0
-        """Until when the answer has to begin."""
+        """The deadline for the response to begin."""
         self.throttled_s = 0.0
-        """For how long the broker leaves the next request aside, as it said last."""
+        """The throttle time from the broker's last response."""
 
 
 class Reader:
@@ -70,31 +67,32 @@ class Reader:
         tell: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`tell` is called with what keeps a partition from being read."""
+        """`tell` is called with each retriable error."""
         self._client = client
         self._how = how
         self._tell = tell
         self._clock = clock
         self._positions: dict[TopicPartition, int] = {}
-        """Where each partition goes on: an offset, or EARLIEST or LATEST. Those that had records last come last."""
+        """Each partition's next offset, or EARLIEST or LATEST. Partitions that returned records most recently come
+        last."""
         self._brokers: dict[TopicPartition, int] = {}
         """The broker that each partition is read from, as far as it is known."""
         self._followed: set[TopicPartition] = set()
-        """Partitions that are read from a follower nearby."""
+        """Partitions that are fetched from a nearby follower (KIP-392)."""
         self._connections: dict[int, _BrokerConnection] = {}
         self._missing: dict[str, float] = {}
-        """Since when topics are unknown."""
+        """Since when each topic has been unknown."""
         self._looks_next = 0.0
 
     def add(self, positions: Mapping[TopicPartition, int]) -> None:
-        """Reads these partitions, too, or goes on elsewhere in them: at offsets, at EARLIEST or at LATEST."""
+        """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST."""
         self._positions |= positions
 
     def drop(self, partition: TopicPartition) -> None:
         self._positions.pop(partition, None)
 
     def partitions(self) -> list[TopicPartition]:
-        """Returns all that there are in the cluster. Raises ClientError where nobody tells at once."""
+        """Returns all partitions of the cluster. Raises ClientError without retrying."""
         response = self._client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
         return [
             TopicPartition(topic.name, each.partition_index)
@@ -109,10 +107,11 @@ class Reader:
         self._connections.clear()
 
     def read(self, timeout_s: float) -> list[Fetched]:
-        """Returns what has come, and waits for it if nothing has.
+        """Returns the fetched data, and waits if there is none yet.
 
-        Errors are those that do not pass by themselves: a partition that has one is dropped, unless its topic is not
-        there, for it may come. Raises ClientError where the cluster does not let the client in."""
+        Only non-retriable errors are returned. Their partition is dropped, unless its topic is missing and may yet be
+        created. Raises ClientError if authentication fails.
+        """
         fetched = self._find_brokers()
         self._resolve_offsets()
         self._send_fetches()
@@ -135,7 +134,7 @@ class Reader:
     # Brokers.
 
     def _find_brokers(self) -> list[Fetched]:
-        """Finds the leaders of partitions that have none yet. Returns errors that do not pass."""
+        """Finds the leaders of partitions that have none yet. Returns non-retriable errors."""
         unknown = {each.topic for each in self._positions if each not in self._brokers}
         if not unknown or self._clock() < self._looks_next:
             return []
@@ -156,7 +155,7 @@ class Reader:
         return failed
 
     def _settle(self, topic: str, error_code: int, leaders: Mapping[int, int]) -> list[Fetched]:
-        """Takes in who leads the partitions of a topic. Returns errors that do not pass."""
+        """Records the leaders of a topic's partitions. Returns non-retriable errors."""
         wanted = [each for each in self._positions if each.topic == topic and each not in self._brokers]
         if error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             if self._clock() - self._missing.setdefault(topic, self._clock()) < MISSING_S:
@@ -175,7 +174,7 @@ class Reader:
         return []
 
     def _resolve_offsets(self) -> None:
-        """Has leaders tell the offsets of partitions that begin at the start or the end of their logs."""
+        """Resolves EARLIEST and LATEST to offsets at the leaders."""
         places: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
             if position < 0 and partition in self._brokers:
@@ -193,7 +192,7 @@ class Reader:
         return Fetched(partition, self._positions.pop(partition), error_code=error_code)
 
     def _disconnect(self, broker: int, why: str) -> None:
-        """Gives up a connection, and looks for the leaders of its partitions again."""
+        """Closes a connection, and forgets the leaders of its partitions."""
         self._tell(f"broker {broker}: {why}")
         link = self._connections.pop(broker, None)
         if link is not None:
@@ -206,10 +205,10 @@ class Reader:
             self._followed.discard(each)
         self._looks_next = max(self._looks_next, self._clock() + PAUSE_S)
 
-    # Requests and answers.
+    # Requests and responses.
 
     def _send_fetches(self) -> None:
-        """Sends a request to each broker that has none under way and leads something."""
+        """Sends a fetch to each broker that has partitions to serve and no request in flight."""
         wanted: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
             broker = self._brokers.get(partition)
@@ -242,7 +241,7 @@ class Reader:
         how = self._how
         topics: list[FetchRequest.FetchTopic] = []
         for (topic, number), position in positions.items():
-            if not topics or topics[-1].topic != topic:  # The order is that in which they are served.
+            if not topics or topics[-1].topic != topic:  # Brokers serve partitions in request order.
                 topics.append(FetchRequest.FetchTopic(topic=topic, partitions=[]))
             topics[-1].partitions.append(
                 FetchRequest.FetchPartition(
@@ -259,7 +258,7 @@ class Reader:
         )
 
     def _receive(self, broker: int) -> list[Fetched]:
-        """Returns what the answer of a broker holds."""
+        """Reads a broker's fetch response."""
         link = self._connections[broker]
         assert link.sent is not None
         try:
@@ -278,7 +277,7 @@ class Reader:
             for each in topic.partitions:
                 partition = TopicPartition(topic.topic, each.partition_index)
                 start = link.asked[partition]
-                if self._positions.get(partition) == start:  # Else it was dropped, or goes on elsewhere.
+                if self._positions.get(partition) == start:  # Otherwise it was dropped or moved meanwhile.
                     found += self._handle_partition(partition, start, each, broker)
         return found
 
@@ -300,10 +299,10 @@ class Reader:
         try:
             position = next_offset(fetched)
         except DecodeError:
-            del self._positions[partition]  # Whoever goes through the records meets the damage, too.
+            del self._positions[partition]  # The caller hits the damage too when it decodes the records.
             return [fetched]
         if position == start:
-            return []  # There was no room for a whole batch. The next request names this partition before the others.
+            return []  # No whole batch fitted. The next request lists this partition first.
         del self._positions[partition]
         self._positions[partition] = position
         return [fetched]

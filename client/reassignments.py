@@ -1,5 +1,4 @@
-"""Reassignments: which replicas partitions are getting. Counterparts: `Admin.listPartitionReassignments`,
-`Admin.alterPartitionReassignments`."""
+"""Partition reassignments. Counterparts: `Admin.listPartitionReassignments`, `Admin.alterPartitionReassignments`."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ class Reassignment(NamedTuple):
 
 
 def reassignments(client: Client) -> dict[TopicPartition, Reassignment]:
-    """Returns the reassignments that are under way."""
+    """Returns the reassignments in progress."""
 
     def attempt() -> dict[TopicPartition, Reassignment]:
         request = ListPartitionReassignmentsRequest(topics=None)
@@ -44,7 +43,7 @@ def reassignments(client: Client) -> dict[TopicPartition, Reassignment]:
 
 
 def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignment]:
-    """Returns them likewise, and none where the cluster is too old to tell, or does not tell this client."""
+    """Like `reassignments`, but returns none if the cluster is too old or denies the request."""
     try:
         return reassignments(client)
     except (UnsupportedApiError, RefusedError):
@@ -54,9 +53,10 @@ def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignm
 def reassign(
     client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None]
 ) -> dict[TopicPartition, RefusedError]:
-    """Has partitions get other replicas, the preferred leader first; None cancels what is under way.
+    """Reassigns partitions to replicas, the preferred leader first. None cancels a reassignment.
 
-    Returns what was refused."""
+    Returns the rejected ones.
+    """
     topics: dict[str, AlterPartitionReassignmentsRequest.ReassignableTopic] = {}
     for (name, number), replicas in wanted.items():
         topic = topics.setdefault(name, AlterPartitionReassignmentsRequest.ReassignableTopic(name=name))

@@ -14,9 +14,10 @@ from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecords
 def delete_records(
     client: Client, before: Mapping[TopicPartition, int]
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, RefusedError]]:
-    """Deletes what lies before an offset of each partition.
+    """Deletes the records before an offset in each partition.
 
-    Returns where those begin now of which records went, and what was refused."""
+    Returns the new log start offsets, and the rejected partitions.
+    """
     begins: dict[TopicPartition, int] = {}
     refused: dict[TopicPartition, RefusedError] = {}
 

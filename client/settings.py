@@ -1,8 +1,7 @@
-"""Kafka's properties of an admin client, as far as they mean something here.
+"""The properties of Kafka's admin client that apply to this client.
 
-What asks for security that is not served is refused: a client that was told to encrypt and does not is worse than one
-that says so.
-Counterpart: `AdminClientConfig`.
+Unsupported security settings are rejected, because failing is better than silently not encrypting. Counterpart:
+`AdminClientConfig`.
 """
 
 from __future__ import annotations
@@ -21,19 +20,19 @@ REGISTRY_URL: Final = "schema.registry.url"
 class Settings(NamedTuple):
     client_id: str = "barnabas"
     request_timeout_s: float = 30.0
-    """How long one answer may take."""
+    """The timeout of one request."""
     api_timeout_s: float = 60.0
-    """How long a call may take, with all that has to be asked again."""
+    """The timeout of a call, including retries."""
     contact_timeout_s: float = 60.0
-    """How long a call may take in which nobody has answered yet: the address may be wrong."""
+    """The timeout of a call while no node has responded yet, as with a wrong address."""
     setup_timeout_s: float = 10.0
-    """How long one attempt to connect may take."""
+    """The timeout of one connection attempt."""
     keeps_trying: bool = False
-    """Whether the caller tries again by itself, so that a first attempt to connect may be a short one."""
+    """Whether the caller retries by itself, so that the first connection attempt may be short."""
     backoff_s: float = 0.1
     backoff_max_s: float = 1.0
     security: Outgoing = OPEN
-    """Whom to trust, and how to show who we are."""
+    """The TLS trust and the credentials."""
 
 
 _TIMES: Final = {
@@ -47,13 +46,11 @@ _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
 )
-"""Who sets one of these wants a login or TLS. Others may stand anywhere, with their defaults, say."""
+"""Setting one of these implies SASL or TLS. Other keys may be present without that intent, with their defaults."""
 
 
 def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) -> Settings:  # noqa: B008
-    """Returns the settings that properties describe.
-
-    Keys that are not about how to ask are not looked at. Raises ClientError."""
+    """Returns the settings that the properties describe, ignoring unrelated keys. Raises ClientError."""
     changes: dict[str, float | str | Outgoing] = {"security": security_of(properties)}
     for key, field in _TIMES.items():
         if key in properties:
@@ -66,11 +63,11 @@ def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) 
 
 
 def security_of(properties: Mapping[str, str]) -> Outgoing:
-    """Returns what properties say of security. Raises ClientError."""
+    """Returns the security settings of the properties. Raises ClientError."""
     protocol = properties.get("security.protocol", "").strip().upper()
     wanted = [key for key in properties if key in _SECURED and properties[key].strip() not in ("", "GSSAPI")]
     if wanted and not protocol:
-        # Kafka would pass them over, as its security.protocol is PLAINTEXT then; nobody writes them to have that.
+        # Kafka would ignore them and use PLAINTEXT, which is never the user's intent.
         raise ClientError(
             f"{wanted[0]} is set, and security.protocol is not: set it to SSL, "
             "or to PLAINTEXT to leave the others aside, as Apache Kafka does"

@@ -1,7 +1,7 @@
-"""A member of a share group: it acquires records, and acknowledges them. It serves one thread.
+"""A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
 It acquires no more records than its caller asks for (KIP-1206). The client library always takes whole batches, and each
-record that goes back unread comes one delivery closer to being set aside. Counterpart: KafkaShareConsumer.
+record that is released unread comes one delivery closer to being archived. Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
 """After a failure, and between the heartbeats of a member that still lacks one of its topics."""
 QUIET_S: Final = 5.0
-"""A refusal that may pass is told once it has lasted so long. A cluster's first group waits for internal topics."""
+"""A retriable error is reported once it has lasted this long. A cluster's first group waits for internal topics."""
 _RECORD_LIMIT: Final = 1
 _OPEN: Final = 0
 _CLOSE: Final = -1
@@ -76,7 +76,7 @@ class ShareConsumer:
         tell: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`tell` is called with troubles that may pass."""
+        """`tell` is called with retriable errors."""
         self._client = client
         self._group = group
         self._topics = sorted(topics)
@@ -88,7 +88,7 @@ class ShareConsumer:
         self._assignment: list[ShareGroupHeartbeatResponse.TopicPartitions] = []
         self._ids: dict[str, Uuid] = {}
         self._leaders: dict[TopicPartition, int] | None = None
-        """Of the assigned partitions. None has them looked up."""
+        """The leaders of the assigned partitions. None triggers a lookup."""
         self._sessions: dict[int, _Session] = {}
         self._acquired_at: dict[TopicPartition, int] = {}
         self._turn = 0
@@ -97,7 +97,7 @@ class ShareConsumer:
         """Whether the last poll has asked for every assigned partition without an error."""
 
     def poll(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
-        """Returns the records of the first leader that has any. Raises ClientError for troubles that do not pass."""
+        """Returns the records of the first leader that has any. Raises ClientError for non-retriable errors."""
         self.is_reading = False
         try:
             if self._clock() >= self._beat_s:
@@ -115,7 +115,7 @@ class ShareConsumer:
             return []
 
     def acknowledge(self, partition: TopicPartition, outcomes: Mapping[int, Acknowledgement]) -> None:
-        """Tells the leader what became of acquired offsets. After a failure the group delivers them again."""
+        """Sends the outcomes of acquired offsets to the leader. After a failure the group delivers them again."""
         make = ShareAcknowledgeRequest
         batches = [
             make.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[int(outcome)])
@@ -249,7 +249,7 @@ def _joined(data: RecordBytes) -> Buffer:
 
 
 def _runs(outcomes: Mapping[int, Acknowledgement]) -> Iterator[tuple[int, int, Acknowledgement]]:
-    """Yields first offset, last offset and outcome of each run of neighbours with one outcome."""
+    """Yields the first offset, last offset and outcome of each run of consecutive offsets with one outcome."""
     numbered = enumerate(sorted(outcomes))
     for (_, outcome), run in groupby(numbered, lambda pair: (pair[1] - pair[0], outcomes[pair[1]])):
         offsets = [offset for _, offset in run]

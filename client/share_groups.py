@@ -38,7 +38,7 @@ def where_served() -> Iterator[None]:
 
 
 def describe_once(client: Client, coordinator: Node, group: str) -> Group:
-    """It is one attempt. Raises Refused with GROUP_ID_NOT_FOUND for a group of another type."""
+    """Makes one attempt. Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type."""
     request = ShareGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, ShareGroupDescribeResponse).groups
     check(found.error_code, found.error_message, "describe", group=group)
@@ -127,7 +127,7 @@ def alter_start_offsets(client: Client, group: str, offsets: Mapping[TopicPartit
 def delete_start_offsets(client: Client, group: str, topics: Collection[str]) -> dict[str, int]:
     """Deletes the start offsets in whole topics, and returns an error code for each.
 
-    Raises Refused for the group as a whole."""
+    Raises RefusedError for the group as a whole."""
     make = DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic
     request = DeleteShareGroupOffsetsRequest(group_id=group, topics=[make(topic_name=each) for each in sorted(topics)])
 

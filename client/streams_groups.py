@@ -14,7 +14,7 @@ from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest
 
 
 def describe_once(client: Client, coordinator: Node, group: str) -> Group:
-    """It is one attempt. Raises Refused with GROUP_ID_NOT_FOUND for a group of another type."""
+    """Makes one attempt. Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type."""
     request = StreamsGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, StreamsGroupDescribeResponse).groups
     check(found.error_code, found.error_message, "describe", group=group)
@@ -65,7 +65,7 @@ def _tasks(found: StreamsGroupDescribeResponse.Assignment) -> Tasks:
 def _partitions(
     tasks: Iterable[Task], inputs: Mapping[str, Sequence[str]], counts: Mapping[str, int]
 ) -> list[TopicPartition]:
-    """A task reads its partition of each input that has so many."""
+    """A task reads its partition of every input topic that has that partition."""
     return [
         TopicPartition(topic, task.partition)
         for task in tasks

@@ -1,4 +1,4 @@
-"""The last records of a partition, for commands that read what coordinators have written. It is no consumer."""
+"""Reads a range of one partition from a given leader. Unlike `Reader`, it never retries, and skips damaged batches."""
 
 from __future__ import annotations
 
@@ -15,15 +15,13 @@ from protocol.records.record import Record
 
 PIECE_BYTES: Final = 1 << 20
 _NAMES_TOPICS: Final = 12
-"""The last version of Fetch in which topics have their names."""
+"""The last Fetch version that identifies topics by name."""
 
 
 def tail(
     client: Client, leader: int, partition: TopicPartition, start: int, end: int, bytes_max: int
 ) -> Iterator[Record]:
-    """Yields the records from `start` to below `end`, and ends early after so many bytes.
-
-    Batches that cannot be read are passed over."""
+    """Yields the records from `start` to below `end`, and stops early after `bytes_max`."""
     while start < end and bytes_max > 0:
         response = _fetched(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
         data = response.records

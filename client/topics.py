@@ -1,4 +1,4 @@
-"""Topics: their names, what they are, and changes to them. Counterpart: the part of KafkaAdminClient about topics."""
+"""Lists, describes, creates and deletes topics. Counterpart: the topic methods of KafkaAdminClient."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.topic_names import topic_name_problem
 
 CLUSTER_DEFAULT: Final = -1
-"""Stands for as many partitions or replicas as the cluster has by default."""
+"""Stands for the cluster's default number of partitions or replicas."""
 INTERNAL: Final = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
 PAGE_PARTITIONS: Final = 2000
 CREATION_S: Final = 5.0
-"""So long after the first question a topic may come to be."""
+"""How long to wait for a topic to be auto-created."""
 CREATION_PAUSE_S: Final = 0.05
 
 
@@ -28,14 +28,14 @@ class Partition(NamedTuple):
     replicas: list[int]
     isr: list[int]
     elr: list[int] | None = None
-    """The eligible leader replicas; None where the cluster does not tell."""
+    """The eligible leader replicas; None if not reported."""
     last_known_elr: list[int] | None = None
     leader_epoch: int = -1
 
     @property
     def heirs(self) -> list[int]:
-        """The brokers that may lead without a loss of records. Where the last replica in sync went away, a cluster with
-        eligible leader replicas has nobody in the ISR, and keeps them there (KIP-966)."""
+        """The brokers that can lead without data loss. When the last in-sync replica fails, a cluster with eligible
+        leader replicas empties the ISR and lists the candidates in the ELR (KIP-966)."""
         return self.isr or self.elr or self.last_known_elr or self.replicas
 
 
@@ -72,7 +72,7 @@ def all_topics(client: Client) -> list[Topic]:
 
 
 def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
-    """Returns the brokers and all topics as one node has them at one moment."""
+    """Returns the brokers and all topics from one Metadata response."""
 
     def attempt() -> tuple[ClusterMetadata, list[Topic]]:
         response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
@@ -82,9 +82,7 @@ def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
 
 
 def describe_topics(client: Client, names: Sequence[str], page_partitions: int = PAGE_PARTITIONS) -> list[Topic]:
-    """Returns what topics are.
-
-    Raises Refused for one that is not there."""
+    """Raises RefusedError for a topic that does not exist."""
     if not names:
         return []
 
@@ -134,7 +132,7 @@ def _describe_in_pages(client: Client, names: Sequence[str], page_partitions: in
 
 
 def _describe_by_metadata(client: Client, names: Sequence[str] | None) -> list[Topic]:
-    """Returns what topics are, or what all are that are there."""
+    """Describes the named topics, or all topics."""
     wanted = None if names is None else [MetadataRequest.MetadataRequestTopic(name=name) for name in names]
     response = client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse)
     return _topics_in(response, is_lenient=names is None)
@@ -145,7 +143,7 @@ def _topics_in(response: MetadataResponse, *, is_lenient: bool) -> list[Topic]:
     topics: list[Topic] = []
     for each in response.topics:
         if each.error_code and is_lenient:
-            continue  # It is on its way in or out.
+            continue  # It is being created or deleted.
         check(each.error_code, operation="describe", topic=each.name)
         assert each.name is not None
         partitions = [
@@ -163,17 +161,17 @@ def _topics_in(response: MetadataResponse, *, is_lenient: bool) -> list[Topic]:
 
 
 def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
-    """Returns how many partitions a topic has, and whether it was made for this: a cluster that makes topics by itself
-    does so for all who write.
+    """Returns a topic's partition count, and whether this call auto-created the topic, as a producer would.
 
-    Raises Refused for one that is not there."""
+    Raises RefusedError if it does not exist.
+    """
     wanted = [MetadataRequest.MetadataRequestTopic(name=topic)]
     creates = False
 
     def attempt() -> int:
         request = MetadataRequest(topics=wanted, allow_auto_topic_creation=creates)
         (found,) = client.ask(request, MetadataResponse).topics
-        # The right to write includes the right to describe, which is the one that is asked for here.
+        # This request needs Describe, which Write implies.
         check(found.error_code, topic_name_problem(topic), "create" if creates else "write", topic=topic)
         return len(found.partitions)
 
@@ -182,7 +180,7 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
         try:
             return client.retry(attempt), creates
         except RefusedError as error:
-            # Apache Kafka says so, too, while it makes the topic.
+            # Apache Kafka also returns this code while it creates the topic.
             if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or time.monotonic() > until:
                 raise
             if creates:
@@ -255,7 +253,7 @@ def delete_topics(client: Client, names: Sequence[str]) -> None:
 
 
 def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
-    """Deletes this very topic, and no other one that has got its name meanwhile."""
+    """Deletes this exact topic, never a newer one with the same name."""
     from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 
     wanted = DeleteTopicsRequest.DeleteTopicState(topic_id=topic_id)

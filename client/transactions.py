@@ -1,8 +1,8 @@
-"""Transactions: which there are, which hang, and how to end them.
+"""Lists and describes transactions, and finds and aborts hanging ones (KIP-664).
 
-A transaction hangs where a partition still waits for its end, and its coordinator does not know of it any more: nobody
-will end it, and who reads committed records stands still before it. Counterparts: `Admin.listTransactions`,
-`describeTransactions`, `describeProducers`, `abortTransaction`, `fenceProducers`.
+A transaction hangs if a partition still waits for its marker but its coordinator no longer knows it. It never ends, and
+blocks read_committed consumers. Counterparts: `Admin.listTransactions`, `describeTransactions`, `describeProducers`,
+`abortTransaction`, `fenceProducers`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ENDED: Final = frozenset({"Empty", "CompleteCommit", "CompleteAbort", "Dead"})
 QUICK_ATTEMPTS: Final = 20
 QUICK_PAUSE_S: Final = 0.05
 TIMEOUT_MS: Final = 60_000
-"""The timeout of the transactions that a producer could begin with the id that ends another's."""
+"""The transaction timeout in the InitProducerId request that fences a producer."""
 
 
 class Listing(NamedTuple):
@@ -46,7 +46,7 @@ class Transaction(NamedTuple):
 
 
 class OpenTransaction(NamedTuple):
-    """A transaction as a partition knows it that waits for its end."""
+    """A transaction that is open in one partition."""
 
     partition: TopicPartition
     start_offset: int
@@ -78,7 +78,7 @@ def list_transactions(client: Client, states: Collection[str] = (), longer_than_
 
 
 def describe_transaction(client: Client, transactional_id: str) -> Transaction:
-    """Raises Refused with TRANSACTIONAL_ID_NOT_FOUND if there is none."""
+    """Raises RefusedError with TRANSACTIONAL_ID_NOT_FOUND if there is none."""
     from protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
 
     request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
@@ -102,7 +102,7 @@ def describe_transaction(client: Client, transactional_id: str) -> Transaction:
 
 
 def open_transactions(client: Client, topics: Collection[str]) -> list[OpenTransaction]:
-    """Returns the transactions for whose end the partitions of topics wait, as their leaders tell."""
+    """Returns the open transactions in the topics' partitions, as their leaders report them."""
 
     def attempt() -> list[OpenTransaction]:
         by_leader: dict[int, list[TopicPartition]] = {}
@@ -115,7 +115,7 @@ def open_transactions(client: Client, topics: Collection[str]) -> list[OpenTrans
 
 
 def open_at(client: Client, leader: int, partitions: Iterable[TopicPartition]) -> list[OpenTransaction]:
-    """Returns the transactions for whose end partitions wait that one broker leads."""
+    """Returns the open transactions in partitions that one broker leads."""
     topics: dict[str, DescribeProducersRequest.TopicRequest] = {}
     for topic, number in sorted(partitions):
         asked = topics.setdefault(topic, DescribeProducersRequest.TopicRequest(name=topic))
@@ -149,7 +149,7 @@ def _open_in(
 
 
 def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> list[OpenTransaction]:
-    """Returns the transactions that nobody will end, of those with no record since a time."""
+    """Returns the hanging transactions among those with no record since `before_ms`."""
     candidates = [each for each in open_transactions(client, topics) if each.last_ms < before_ms]
     if not candidates:
         return []
@@ -157,13 +157,13 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
     wanted = {ids[each.producer_id] for each in candidates if each.producer_id in ids}
     known = {each.producer_id: each for each in (describe_transaction(client, name) for name in sorted(wanted))}
     found = hanging(candidates, known)
-    # What has ended while we asked is not open any more.
+    # Excludes transactions that ended meanwhile.
     return sorted({*found} & {*open_transactions(client, {each.partition.topic for each in found})})
 
 
 def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transaction]) -> list[OpenTransaction]:
-    """Returns those of the open transactions whose coordinators do not count the partition among theirs. `known` has
-    what coordinators say, by the id of the producer."""
+    """Returns the open transactions whose coordinator does not list their partition. `known` has the coordinators'
+    descriptions by producer id."""
 
     def is_awaited(each: OpenTransaction) -> bool:
         found = known.get(each.producer_id)
@@ -178,7 +178,7 @@ def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transacti
 
 
 def abort_open(client: Client, transaction: OpenTransaction) -> None:
-    """Ends a transaction in one partition, past its coordinator. What it wrote there counts as not written."""
+    """Aborts a transaction in one partition, bypassing its coordinator."""
     from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
     topic, number = transaction.partition
@@ -204,7 +204,7 @@ def abort_open(client: Client, transaction: OpenTransaction) -> None:
 
 
 def abort_transaction(client: Client, transactional_id: str) -> None:
-    """Has the coordinator end the transaction of an id. The producer that began it can write no more."""
+    """Makes the coordinator end the transaction of an id, and fences its producer."""
     from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
     request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=TIMEOUT_MS)
@@ -217,7 +217,7 @@ def abort_transaction(client: Client, transactional_id: str) -> None:
                 break
             time.sleep(
                 QUICK_PAUSE_S
-            )  # The first request has the coordinator end the transaction, which takes a moment.
+            )  # The first request makes the coordinator end the transaction, which takes a moment.
         check(code, operation="write", transactional_id=transactional_id)
 
     client.retry(attempt)

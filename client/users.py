@@ -25,9 +25,10 @@ class NewPassword(NamedTuple):
 def alter_passwords(
     client: Client, user: str, passwords: Mapping[ScramMechanism, NewPassword], removed: Iterable[ScramMechanism] = ()
 ) -> None:
-    """Sets a user's passwords, and removes others. No password leaves this process, only what a server has to know.
+    """Sets and removes a user's passwords. Only salted passwords leave this process.
 
-    So no server can refuse an empty password cheaply, and it is refused here, as by Kafka's admin client."""
+    A server therefore cannot cheaply reject an empty password, so it is rejected here, as in Kafka's admin client.
+    """
     if not all(new.password for new in passwords.values()):
         raise ClientError("The password is empty. Nothing was changed.")
     from protocol.messages.alter_user_scram_credentials import (
@@ -61,14 +62,14 @@ def alter_passwords(
 
 
 def describe_passwords(client: Client, users: Iterable[str] = ()) -> dict[str, dict[str, int]]:
-    """Returns the iterations of each user's passwords by mechanism, for the users named or for all there are."""
+    """Returns each user's iteration counts by mechanism, for the named users or for all."""
     from protocol.messages.describe_user_scram_credentials import (
         DescribeUserScramCredentialsRequest,
         DescribeUserScramCredentialsResponse,
     )
 
     wanted = [DescribeUserScramCredentialsRequest.UserName(name=user) for user in users]
-    # Null also means all, but Apache Kafka cannot refuse that, and closes the connection of a user without the right.
+    # Null also means all, but Apache Kafka then closes an unauthorized user's connection instead of returning an error.
     request = DescribeUserScramCredentialsRequest(users=wanted)
 
     def attempt() -> dict[str, dict[str, int]]:

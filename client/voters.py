@@ -1,6 +1,6 @@
-"""The controllers that vote. Counterparts: `Admin.addRaftVoter`, `Admin.removeRaftVoter` (KIP-853).
+"""Adds and removes voters of the quorum. Counterparts: `Admin.addRaftVoter`, `Admin.removeRaftVoter` (KIP-853).
 
-UpdateRaftVoter has no place here: a controller that has moved sends it by itself.
+There is no UpdateRaftVoter here: a controller whose address changes sends that itself.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRa
 
 
 def add_voter(client: Client, node_id: int, directory_id: Uuid, endpoints: Mapping[str, Address]) -> None:
-    """Gives a controller a vote. `endpoints` are where it listens for the others, by the names of its listeners."""
+    """Makes a controller a voter. `endpoints` are its addresses by listener name."""
     request = AddRaftVoterRequest(
         cluster_id=None,
         timeout_ms=client.request_timeout_ms,
@@ -36,7 +36,7 @@ def add_voter(client: Client, node_id: int, directory_id: Uuid, endpoints: Mappi
 
 
 def remove_voter(client: Client, node_id: int, directory_id: Uuid) -> None:
-    """Takes away the vote that a controller has with a directory."""
+    """Removes the voter with this node id and directory id."""
     request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory_id)
 
     def attempt() -> None:
@@ -47,5 +47,5 @@ def remove_voter(client: Client, node_id: int, directory_id: Uuid) -> None:
 
 
 def _to(client: Client) -> int:
-    """Returns whom to ask: any broker forwards it, and of the controllers only the active one answers."""
+    """Returns the node to send to: any broker forwards the request, but only the active controller accepts it."""
     return CONTROLLER if client.of_controllers else ANYONE

@@ -57,7 +57,7 @@ def _look(address: str, timeout_s: float) -> Brokers:
     hosts, _, chroot = address.partition("/")
     root = f"/{chroot.strip('/')}".rstrip("/")
     client = KazooClient(hosts)
-    client.start(min(timeout_s, 5.0))  # kazoo gives up on a name that is not there yet.
+    client.start(min(timeout_s, 5.0))  # kazoo gives up on a host name that does not resolve yet.
     try:
         names = client.get_children(root + BROKERS) if client.exists(root + BROKERS) else []
         registered = filter(None, (_read(client, f"{root}{BROKERS}/{name}") for name in sorted(names)))
@@ -77,5 +77,5 @@ def _read(client: KazooClient, path: str) -> dict[str, Any]:
 
 
 def _address(broker: dict[str, Any]) -> Address:
-    """Host and port are those of a listener in plain text, if the broker has one."""
+    """Host and port are those of a plaintext listener, if the broker has one."""
     return Address(broker["host"], broker["port"]) if broker.get("host") else parse_addresses(broker["endpoints"][0])[0]

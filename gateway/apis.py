@@ -1,4 +1,4 @@
-"""From the properties of a registry or a REST proxy to its service, in a node's gateway and alone."""
+"""Creates the registry or the REST proxy from its properties, in a node's gateway or standalone."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import re
 import socket
 import ssl
 from collections.abc import Collection, Mapping
-from importlib import import_module
 from ipaddress import ip_address
 from typing import Final
 
@@ -42,10 +41,15 @@ _CLIENT_AUTHENTICATION: Final = {"true": "required", "false": "none"}
 
 def api_of(api: ServiceSpec, properties: Mapping[str, str], scheme: str, bound: tuple[str, int]) -> Service:
     """Returns the service that listens at `bound`. Raises ClientError if its properties cannot be used."""
-    module = import_module(f"gateway.{api.name}.serving")
+    if api is REGISTRY:
+        from gateway.registry.serving import KEYS
+        from gateway.registry.serving import registry_of as create_service
+    else:
+        from gateway.rest.serving import KEYS
+        from gateway.rest.serving import rest_proxy_of as create_service
     client = api.client_properties(properties)
     with_logins = has_logins(api, properties)
-    # A REST proxy whose visitors log in does nothing by itself.
+    # A REST proxy whose users log in makes no requests of its own.
     needs_login = api is REGISTRY or not with_logins or any(key in client for key in _LOGINS)
     ip = ip_address(bound[0])
     host = properties.get("host.name", "").strip()
@@ -58,27 +62,27 @@ def api_of(api: ServiceSpec, properties: Mapping[str, str], scheme: str, bound: 
         properties,
         with_logins,
     )
-    service: Service = (module.registry_of if api is REGISTRY else module.rest_proxy_of)(config)
-    heeded = (*module.KEYS, *_OWN_KEYS, *(api.client + key for key in _CLIENT_KEYS))
-    unknown = [key for key in properties if not _is_among(key, heeded)]
+    service = create_service(config)
+    known = (*KEYS, *_OWN_KEYS, *(api.client + key for key in _CLIENT_KEYS))
+    unknown = [key for key in properties if not _is_among(key, known)]
     if unknown:
         logger.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
         logger.warning(
             "anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION
         )
-    # Only this machine reaches a loopback address, so any other name is a stranger's that points here.
+    # Only this machine reaches a loopback address, so any other host name is a DNS rebinding attempt.
     names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
     return service._replace(app=ApiGuard(service.app, names, properties.get("access.control.allow.origin", "")))
 
 
 def _is_among(key: str, keys: Collection[str]) -> bool:
-    """One of `keys` that ends with a dot stands for all that begin with it."""
+    """A key that ends with a dot is a prefix."""
     return any(key == each or (each.endswith(".") and key.startswith(each)) for each in keys)
 
 
 def has_logins(api: ServiceSpec, properties: Mapping[str, str]) -> bool:
-    """Tells whether visitors log in. They do wherever the cluster has users, unless the properties say otherwise."""
+    """Returns whether users must log in: by default, if the cluster uses SASL."""
     has_users = api.protocol(properties) in OVER_SASL
     method = properties.get(AUTHENTICATION, "").strip().upper() or ("BASIC" if has_users else "NONE")
     if method not in ("NONE", "BASIC", "BEARER"):
@@ -95,7 +99,7 @@ def has_logins(api: ServiceSpec, properties: Mapping[str, str]) -> bool:
 
 
 def settings_without_login(client: Mapping[str, str]) -> Settings:
-    """Returns settings from which the logins of visitors are made. Raises ClientError."""
+    """Returns the base settings to which each user's credentials are added. Raises ClientError."""
     protocol = client["security.protocol"].strip().upper()
     if protocol not in OVER_SASL:
         return settings_of(client)

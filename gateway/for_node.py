@@ -1,8 +1,8 @@
 """The process that a node starts at the first connection to its console, registry or REST proxy.
 
-`broker/web/gateway.py` gives it the listening sockets and a line of orders. Each service is made at its first request.
-The process ends when nobody has asked for a while, or when the node is gone, even if it was killed: then its standard
-input ends.
+`broker/web/gateway.py` passes it the listening sockets and one line that describes the services. Each service is
+created at its first request. The process exits after a while without requests, or when its standard input closes
+because the node is gone, even if it was killed.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from gateway.http.service import LazyService, Service
 
 CHANNEL: Final = 0
 QUIET_S: Final = 300.0
-"""A page that is open and in view asks every few seconds."""
+"""An open, visible page sends a request every few seconds."""
 CHECK_INTERVAL_S: Final = 5.0
 
 
@@ -38,9 +38,9 @@ class ServiceSpec(msgspec.Struct):
     name: str
     descriptor: int
     url: str
-    """This machine reaches it here."""
+    """The URL from this machine."""
     host: str
-    """Other machines know it by this name."""
+    """The host name for other machines."""
     client: dict[str, str]
     """The properties of a client of the node, without a login."""
     properties: dict[str, str]
@@ -87,7 +87,7 @@ def _console(order: ServiceSpec, registry: ServiceSpec | None) -> Service:
 
 
 def _api(order: ServiceSpec, registry: ServiceSpec | None, bound: tuple[str, int]) -> Service:
-    """The properties of its file stand above the facts that the node knows."""
+    """The properties file overrides the node's values."""
     api = APIS[order.name]
     known = {f"{api.client}{key}": text for key, text in order.client.items()}
     # A proxy without a name gives consumers the address that they used, which works outside a container too.
@@ -121,7 +121,7 @@ def wait_for_end(
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:
         if select([CHANNEL], [], [], min(CHECK_INTERVAL_S, quiet_s))[0]:
-            return  # The node sends nothing more: this is its end.
+            return  # The node sends nothing more, so this is end of file.
         before, request_count = request_count, sum(service.request_count for service in services)
         if request_count != before or any(service.is_busy() for service in services):
             needed_s = clock()

@@ -1,14 +1,13 @@
 """Avro, JSON Schema and Protobuf, as Confluent's Schema Registry treats them.
 
 `parse` makes a `Schema`, which prints itself, compares itself with others, and turns values into bytes and back.
-`levels.py` checks a new schema against earlier ones. The room is pure: it opens no file and no connection. It imports a
-language and its libraries when a schema of that language is first parsed.
+`levels.py` checks a new schema against earlier ones. The package is pure: it opens no file and no connection. It
+imports a language and its libraries when a schema of that language is first parsed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from importlib import import_module
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
 from schemas.errors import InvalidSchemaError, InvalidValueError, MissingReferenceError, shown
@@ -25,31 +24,39 @@ __all__ = [
     "parse",
 ]
 
-_CLASSES = {
-    "AVRO": ("schemas.avro.schema", "AvroSchema"),
-    "JSON": ("schemas.json_schema.schema", "JsonSchema"),
-    "PROTOBUF": ("schemas.protobuf.schema", "ProtobufSchema"),
-}
-SCHEMA_TYPES = tuple(_CLASSES)
+SCHEMA_TYPES = ("AVRO", "JSON", "PROTOBUF")
 
 
 def parse(
     schema_type: str, text: str, references: Mapping[str, Schema] = MappingProxyType({}), *, stored: bool = False
 ) -> Schema:
-    """Parses a schema, or raises InvalidSchema.
+    """Parses a schema, or raises InvalidSchemaError.
 
     `references` has the direct references by their names; each of them brings its own. Pass `stored` for a schema that
     a registry has accepted already: older registries accepted faults that a new schema must not have, such as an Avro
     default of the wrong type.
     """
-    if schema_type not in _CLASSES:
+    if schema_type not in SCHEMA_TYPES:
         raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
     for name, reference in references.items():
         if reference.schema_type != schema_type:
             raise InvalidSchemaError(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
-    module, name = _CLASSES[schema_type]
     with translate_limit_errors(InvalidSchemaError):
         check_size(len(text), "schema")
-        schema: Schema = getattr(import_module(module), name)(text.removeprefix("\ufeff"), references, stored)
+        schema = _schema_class(schema_type)(text.removeprefix("\ufeff"), references, stored)
         check_size(len(schema.text), "print of the schema")
     return schema
+
+
+def _schema_class(schema_type: str) -> Callable[[str, Mapping[str, Schema], bool], Schema]:
+    if schema_type == "AVRO":
+        from schemas.avro.schema import AvroSchema
+
+        return AvroSchema
+    if schema_type == "JSON":
+        from schemas.json_schema.schema import JsonSchema
+
+        return JsonSchema
+    from schemas.protobuf.schema import ProtobufSchema
+
+    return ProtobufSchema

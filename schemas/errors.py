@@ -1,4 +1,4 @@
-"""Refusals. The text of each is one sentence for the user."""
+"""The package's errors. Each message is one sentence for the user."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ class InvalidValueError(ValueError):
 
 
 class MismatchError(Exception):
-    """A part of a value does not fit its schema. It becomes an InvalidValue, unless another branch of a union fits.
+    """Part of a value does not match its schema. It becomes an InvalidValueError unless another union branch matches.
 
-    It gathers its path on the way up and is put into words last, so values that fit pay for neither.
+    The path is collected while it propagates, and the message is built last, so valid values pay for neither.
     """
 
     def __init__(self, cause: str, *value: object) -> None:
@@ -50,7 +50,7 @@ class MismatchError(Exception):
 
 
 def shown(value: object) -> str:
-    """A part of the user's input for a sentence: short, quoted, and without control characters."""
+    """Formats user input for a message: shortened, quoted, and without control characters."""
     if value is None or isinstance(value, bool):
         return {None: "null", True: "true", False: "false"}[value]
     if isinstance(value, int) and value.bit_length() > 256:

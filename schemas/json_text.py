@@ -1,4 +1,4 @@
-"""JSON within limits, and printed as Java's Jackson prints it: registries compare the prints of schemas."""
+"""Parses JSON within limits, and prints it as Java's Jackson does, because registries compare schemas as text."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def shortest_float(value: float) -> float:
 
 
 def without_comments(text: str) -> str:
-    """Puts blanks in the place of comments, so that lines and columns stay."""
+    """Replaces comments with spaces, so that line and column numbers are preserved."""
     if "//" not in text and "/*" not in text:
         return text
     return _STRING_OR_COMMENT.sub(lambda found: found[1] or re.sub(r"[^\n]", " ", found[0]), text)

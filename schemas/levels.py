@@ -38,7 +38,7 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Conflict:
-    """The newest earlier version that a new schema does not go with."""
+    """The newest earlier version that a new schema is incompatible with."""
 
     version: int
     earlier: Schema

@@ -1,4 +1,4 @@
-"""The limits of all three languages, and the means to keep them. docs/schemas.md lists them for users."""
+"""The limits of all three languages, and helpers that enforce them. docs/schemas.md lists them for users."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from schemas.errors import MismatchError, shown
 
 # A schema is one record of `_schemas`, and Kafka's default for a record is half of this.
 MAX_SCHEMA_CHARACTERS = 2 * 1024 * 1024
-# Levels of JSON, or of braces in Protobuf. A walk may take four frames a level within Python's 1,000.
+# Levels of JSON, or of braces in Protobuf. A walk may take four frames per level within Python's 1,000.
 MAX_DEPTH = 200
 # Objects and arrays in the JSON of a schema; each takes some hundred bytes of memory.
 MAX_CONTAINERS = 50_000
@@ -18,7 +18,7 @@ MAX_CONTAINERS = 50_000
 MAX_DEFINITIONS = 5_000
 # With its namespace or package. Each use of a name may repeat all of it.
 MAX_NAME_CHARACTERS = 500
-# With the references of references.
+# Including indirect references.
 MAX_REFERENCES = 1_000
 MAX_COMPARISON_STEPS = 300_000
 MAX_INCOMPATIBILITIES = 100
@@ -34,7 +34,7 @@ Walk: TypeAlias = Generator[Any, Any, T]
 
 
 class LimitExceededError(Exception):
-    """Work has met a limit. `translate_limit_errors` turns it into the error that the caller expects."""
+    """A limit was exceeded. `translate_limit_errors` turns it into the error that the caller expects."""
 
 
 class Budget:
@@ -90,7 +90,7 @@ def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
     except (LimitExceededError, MismatchError) as over:
         raise error(str(over)) from None
     except RecursionError:
-        # Libraries take more frames a level than this room does, and the caller may have used many already.
+        # Libraries use more frames per level than this package, and the caller may already have used many.
         raise error("The nesting is deeper than the limit of Python's stack.") from None
 
 

@@ -33,7 +33,7 @@ class Schema(ABC):
     """A parsed schema. It does not change, so threads and caches may share it."""
 
     schema_type: ClassVar[str]
-    # The canonical print. Two schemas with the same references are the same if their prints are.
+    # The canonical form. Two schemas with the same references are equal if their canonical forms are.
     text: str
     # The types or files that the schema takes from its references.
     imports: tuple[str, ...]
@@ -49,12 +49,12 @@ class Schema(ABC):
         return f"<{self.schema_type} schema {self.name or self.text[:40]}>"
 
     def normalized(self) -> str:
-        """The print under `normalize=true`."""
+        """The canonical form under `normalize=true`."""
         with translate_limit_errors(InvalidSchemaError):
             return self._normalized()
 
     def formatted(self, format: str | None) -> str:
-        """The print under `format=`. As in Confluent's registry, a format that the language lacks gives `text`."""
+        """The text under `format=`. As in Confluent's registry, an unsupported format gives `text`."""
         with translate_limit_errors(InvalidSchemaError):
             return self._formatted((format or "").strip().lower())
 
@@ -81,7 +81,7 @@ class Schema(ABC):
             ]
 
     def encode(self, value: Any, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Turns a JSON value into the bytes that follow the magic byte and the id, or raises InvalidValue.
+        """Turns a JSON value into the bytes that follow the magic byte and the id, or raises InvalidValueError.
 
         `message` names the Protobuf message; the default is the first. Avro takes plain JSON and Avro's JSON encoding.
         Where a value can be read as either, `avro_json` says that it is the latter.
@@ -90,7 +90,7 @@ class Schema(ABC):
             return self._encode(value, message, avro_json)
 
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
-        """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValue.
+        """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValueError.
 
         `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
         branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
@@ -103,7 +103,7 @@ class Schema(ABC):
         return None
 
     def all_references(self) -> dict[str, Self]:
-        """The references and theirs, each after its own. Of two with one name, the first that is found counts."""
+        """The transitive references, dependencies first. Of two with the same name, the first one found wins."""
         found: dict[str, Any] = {}
         seen: set[str] = set()
         stack = [(name, schema, False) for name, schema in reversed(self.references.items())]

@@ -1,7 +1,8 @@
-"""A consumer that subscribes or is assigned, looks at records, and commits. It serves one thread.
+"""A consumer that subscribes or is assigned, polls and commits. Not thread-safe.
 
-That thread calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits automatically.
-A partition that stays with the member through a rebalance keeps its position. Counterpart: ClassicKafkaConsumer.
+The owning thread calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits
+automatically. A partition that stays with the member through a rebalance keeps its position. Counterpart:
+ClassicKafkaConsumer.
 """
 
 from __future__ import annotations
@@ -29,16 +30,16 @@ from protocol.records.record import Record
 T = TypeVar("T")
 
 FETCH_BYTES: Final = 256 << 10
-"""From each broker at a time. A larger batch still comes whole."""
+"""Per broker and fetch. A larger batch still arrives whole."""
 FETCH_WAIT_MS: Final = 250
 QUIET_S: Final = 0.05
-"""A look that has records ends once no more have come for so long."""
+"""A poll that has records returns once no more have arrived for this long."""
 TOPICS_S: Final = 5.0
-"""Between two looks for new topics and partitions."""
+"""The interval between checks for new topics and partitions."""
 PAUSE_S: Final = 1.0
-"""After a failure, and between looks for a topic that is missing."""
+"""The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
-"""After so long without any answer from the leaders, an empty look fails with the cause."""
+"""After this long without a response from any leader, an empty poll fails with the cause."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
 """A join waits for the slowest member, and Java's may take five minutes."""
@@ -87,12 +88,12 @@ class Consumer:
         """The positions at the last commit of all of them."""
         self._due = {"pause": 0.0, "heartbeat": 0.0, "topics": 0.0, "commit": 0.0}
         self._silence: tuple[float, str] | None = None
-        """Since when the leaders do not answer, and the last cause."""
+        """Since when the leaders have not responded, and the last cause."""
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Takes another login for new connections. Any thread may call it."""
+        """Uses other credentials for new connections. Thread-safe."""
         self._client.adopt(of_client)
         self._patient.adopt(of_client)
 
@@ -127,7 +128,7 @@ class Consumer:
         self._own(())
         membership, self._membership = self._membership, self._new_membership()
         if membership.member_id:
-            with suppress(ClientError):  # The session ends by itself.
+            with suppress(ClientError):  # The session expires anyway.
                 membership.leave(self._client)
 
     def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
@@ -146,9 +147,10 @@ class Consumer:
     def poll(
         self, convert: Callable[[TopicPartition, Record], T], timeout_s: float, min_bytes: int, max_bytes: int
     ) -> PollResult[T]:
-        """Returns the next records, and leaves the positions before them. See `PollResult`.
+        """Returns the next records without moving the positions. See `PollResult`.
 
-        It waits for `min_bytes`. Without them it waits for the first record, and then while more keep coming."""
+        Waits for `min_bytes`. If that is not positive, it waits for the first record and then while more keep arriving.
+        """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
         deadline = self._clock() + timeout_s
@@ -165,7 +167,7 @@ class Consumer:
                 return result
 
     def advance(self, result: PollResult[T]) -> None:
-        """Takes the records of a look as delivered."""
+        """Marks the records of a poll result as delivered."""
         self._buffer.advance(result)
 
     def commit(
@@ -265,7 +267,7 @@ class Consumer:
             except (UnreachableError, RefusedError) as error:
                 failures += 1
                 is_passing = not isinstance(error, RefusedError) or error.is_passing or error.code in _FENCED
-                # An error with a cause of this kind has been retried already.
+                # An error with such a cause has already been retried.
                 if not is_passing or failures >= JOINS_MAX or isinstance(error.__cause__, ClientError):
                     raise
             time.sleep(QUIET_S * failures)

@@ -1,8 +1,8 @@
-"""The partitions of a consumer: its position in each, and the records that were fetched beyond it.
+"""A consumer's position in each partition, and the records fetched beyond it.
 
-A look at records moves no position. `advance` does, once the caller has delivered them. So a commit never covers a
-record that was only fetched, and a caller that gives up a look loses nothing. Counterparts: SubscriptionState,
-FetchBuffer, FetchCollector.
+A poll moves no position; `advance` does, once the caller has delivered the records. So a commit never covers a record
+that was only fetched, and a caller that abandons a poll loses nothing. Counterparts: SubscriptionState, FetchBuffer,
+FetchCollector.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from protocol.records.record import Record
 T = TypeVar("T")
 
 RECORDS_MAX: Final = 10_000
-"""A look has no more records than this, however small they are."""
+"""The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""Headers and aborted records are in no look. A look still ends once it holds back so much of them."""
+"""Headers and aborted records do not count towards a poll's size, but a poll ends once they reach this many bytes."""
 
 
 class MemoryBudget:
-    """Limits the fetched bytes that several consumers keep together between their looks. Any thread may use it."""
+    """Limits the fetched bytes that all consumers together keep between polls. Thread-safe."""
 
     def __init__(self, size: int) -> None:
         self._left = size
         self._lock = threading.Lock()
 
     def exchange(self, held: int, wanted: int) -> int:
-        """Takes back `held` bytes. Returns `wanted` if there is room for them, else 0."""
+        """Releases `held` bytes. Returns `wanted` if the budget allows it, else 0."""
         with self._lock:
             granted = wanted if wanted <= self._left + held else 0
             self._left += held - granted
@@ -44,23 +44,23 @@ class MemoryBudget:
 class _PartitionState:
     def __init__(self, offset: int) -> None:
         self.offset = offset
-        """The next one to deliver; EARLIEST or LATEST until a leader has answered."""
+        """The next offset to deliver; EARLIEST or LATEST until a leader has resolved it."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
-        """Whether the reader leaves the partition alone. The next look resumes it once `fetched` is used up."""
+        """Whether fetching is paused. The next poll resumes it once `fetched` is empty."""
 
 
 class PollResult(Generic[T]):
-    """Records that the caller has seen, and not yet delivered."""
+    """Records that were returned to the caller, but not yet delivered."""
 
     def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
-        """`convert` raises ClientError for a record that it cannot take. The partition then stays before it."""
+        """`convert` raises ClientError for a record that it rejects. The position then stays before that record."""
         self.items: list[T] = []
         self.size = 0
-        """Of keys and values."""
+        """The bytes of keys and values."""
         self.is_full = False
         self.failure: ClientError | None = None
-        """The reason why a partition cannot go on. The others can."""
+        """The error that blocks one partition. The others continue."""
         self.ends: dict[TopicPartition, tuple[_PartitionState, int]] = {}
         self._convert = convert
         self._max_bytes = max_bytes
@@ -90,19 +90,19 @@ class PollResult(Generic[T]):
 
 class FetchBuffer:
     def __init__(self, reader: Reader, reset: int | None, budget: MemoryBudget) -> None:
-        """A partition whose position has left the log goes on at `reset`: EARLIEST or LATEST. With None it fails."""
+        """An out-of-range position is reset to `reset`: EARLIEST or LATEST. With None, the partition fails."""
         self._reader = reader
         self._reset = reset
         self._budget = budget
         self._held_bytes = 0
         self._states: dict[TopicPartition, _PartitionState] = {}
-        """The partitions that were served last come last."""
+        """Ordered from least to most recently served."""
 
     def positions(self) -> dict[TopicPartition, int]:
         return {partition: state.offset for partition, state in self._states.items()}
 
     def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """Adds partitions, or moves their positions. Earlier looks no longer count for them."""
+        """Adds partitions, or moves their positions. This invalidates earlier polls for them."""
         for partition, offset in offsets.items():
             self._reader.drop(partition)
             self._states[partition] = _PartitionState(offset)
@@ -114,7 +114,7 @@ class FetchBuffer:
             self.settle()
 
     def begin(self, result: PollResult[T]) -> None:
-        """Fills a look with the records that are here."""
+        """Fills a poll result with the buffered records."""
         for partition, state in self._states.items():
             if state.is_paused and not state.fetched:
                 state.is_paused = False
@@ -124,7 +124,7 @@ class FetchBuffer:
                     break
 
     def fetch(self, result: PollResult[T], timeout_s: float) -> bool:
-        """Adds the next answers of brokers to a look. Returns whether there were any. Raises ClientError."""
+        """Adds the next fetch responses to a poll result. Returns whether there were any. Raises ClientError."""
         responses = self._reader.read(timeout_s)
         for fetched in responses:
             state = self._states[fetched.partition]
@@ -139,7 +139,7 @@ class FetchBuffer:
         return bool(responses)
 
     def advance(self, result: PollResult[T]) -> None:
-        """Moves the positions behind the records of a look."""
+        """Moves the positions past the records of a poll result."""
         for partition, (state, offset) in result.ends.items():
             if self._states.get(partition) is state:
                 state.offset = offset
@@ -148,7 +148,7 @@ class FetchBuffer:
         self.settle()
 
     def settle(self) -> None:
-        """Forgets the fetched records if there is no room to keep them. The next look fetches them again."""
+        """Drops the buffered records if they exceed the memory budget. The next poll fetches them again."""
         size = sum(len(each.data) for state in self._states.values() for each in state.fetched)
         self._held_bytes = self._budget.exchange(self._held_bytes, size)
         for partition, state in self._states.items():
@@ -157,7 +157,7 @@ class FetchBuffer:
                 self._pause(partition, state)
 
     def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
-        """Returns whether later records of the partition may follow in this look."""
+        """Returns whether later records of the partition may follow in this poll."""
         try:
             if not result.is_full:
                 result.add(fetched.partition, state, fetched)
@@ -170,7 +170,7 @@ class FetchBuffer:
     def _handle_error(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
         partition, code = fetched.partition, fetched.error_code
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            return  # The topic may come.
+            return  # The topic may be created later.
         if code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None and not state.fetched:
             self.seek({partition: self._reset})
             self._states[partition].is_paused = False

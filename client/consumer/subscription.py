@@ -1,12 +1,15 @@
-"""The topics that a member wants, and its part in the consumer protocol. Counterpart: ConsumerCoordinator."""
+"""A member's subscription, and its side of the consumer protocol with the assignors.
+
+Counterparts: ConsumerCoordinator, RangeAssignor, RoundRobinAssignor.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from itertools import groupby
+from itertools import cycle, groupby
+from typing import Final, TypeAlias
 
 from client.client import Client
-from client.consumer.assignors import ASSIGNORS
 from client.errors import check
 from client.groups import assigned_in, subscribed_in
 from client.membership import Membership
@@ -16,14 +19,18 @@ from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, Cons
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.versioned import encode_versioned
 
+Subscriptions: TypeAlias = Mapping[str, Collection[str]]
+"""The topics of each member."""
+Shares: TypeAlias = dict[str, list[TopicPartition]]
+
 
 class Subscription:
     def __init__(self, client: Client, names: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
-        """It has either names, or a pattern that `matches` names."""
+        """Either topic names, or a pattern that `matches` applies to names."""
         self._client = client
         self._matches = matches
         self.topics = sorted(set(names))
-        """With a pattern, the topics that matched at the last look."""
+        """With a pattern, the topics that matched at the last check."""
         self._of_others: set[str] = set()
         """The leader of the group also watches the topics of the other members."""
         self._counts: dict[str, int] = {}
@@ -38,7 +45,7 @@ class Subscription:
         return self._first_counts is not None and partition.partition >= self._first_counts.get(partition.topic, 0)
 
     def has_changed(self) -> bool:
-        """Looks at the topics, and returns whether the group must assign them again. Raises ClientError."""
+        """Refreshes the topics' metadata, and returns whether the group must rebalance. Raises ClientError."""
         before, self._counts = self._counts, self._client.retry(self._fetch_partition_counts)
         if self._first_counts is None:
             self._first_counts = self._counts
@@ -59,7 +66,7 @@ class Subscription:
         self.has_changed()
         shares = ASSIGNORS[assignor](subscriptions, self._counts)
         if self.topics != own:
-            self._counts = {}  # A topic has just begun to match, so the next look starts another round.
+            self._counts = {}  # A topic has just begun to match, so the next check starts another rebalance.
         return {member: _assignment(share) for member, share in shares.items()}
 
     def _fetch_partition_counts(self) -> dict[str, int]:
@@ -81,3 +88,30 @@ def _assignment(share: list[TopicPartition]) -> bytes:
         for topic, partitions in groupby(sorted(share), lambda each: each.topic)
     ]
     return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=topics), 0)
+
+
+def by_range(subscriptions: Subscriptions, counts: Mapping[str, int]) -> Shares:
+    shares: Shares = {member: [] for member in subscriptions}
+    for topic, count in sorted(counts.items()):
+        members = sorted(member for member, topics in subscriptions.items() if topic in topics)
+        end = 0
+        for index, member in enumerate(members):
+            start, end = end, end + count // len(members) + (index < count % len(members))
+            shares[member] += [TopicPartition(topic, number) for number in range(start, end)]
+    return shares
+
+
+def by_round_robin(subscriptions: Subscriptions, counts: Mapping[str, int]) -> Shares:
+    shares: Shares = {member: [] for member in subscriptions}
+    turns = cycle(sorted(subscriptions))
+    for topic in sorted(counts.keys() & set().union(*subscriptions.values())):
+        for number in range(counts[topic]):
+            member = next(each for each in turns if topic in subscriptions[each])
+            shares[member].append(TopicPartition(topic, number))
+    return shares
+
+
+ASSIGNORS: Final[dict[str, Callable[[Subscriptions, Mapping[str, int]], Shares]]] = {
+    "range": by_range,
+    "roundrobin": by_round_robin,
+}

@@ -1,10 +1,10 @@
-"""What OAUTHBEARER may read: addresses and files that the operator has allowed one by one.
+"""The allow-lists of URLs and files that OAUTHBEARER may read.
 
-    org.apache.kafka.sasl.oauthbearer.allowed.urls     the addresses of keys and tokens, file:/// among them
-    org.apache.kafka.sasl.oauthbearer.allowed.files    files that are named without an address
+    org.apache.kafka.sasl.oauthbearer.allowed.urls     URLs of keys and tokens, including file:///
+    org.apache.kafka.sasl.oauthbearer.allowed.files    files that are named by path
 
-Without these a property could have the node read any file, or ask any host that it reaches. Redirections are not
-followed, and what was answered stands in no log. Counterpart: ConfigurationUtils (CVE-2025-27817).
+Without them a property could make the node read any file or call any host. Redirects are not followed, and responses
+are never logged. Counterpart: ConfigurationUtils (CVE-2025-27817).
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ ANSWER_BYTES_MAX: Final = 1024 * 1024
 TIMEOUT_S: Final = 10.0
 
 Fetch = Callable[[], bytes]
-"""Reads a resource, and may take long. Raises OSError or CredentialsError."""
+"""Reads a resource, and may block. Raises OSError or CredentialsError."""
 NewContext = Callable[[], ssl.SSLContext]
-"""Makes what to speak TLS with, for each connection anew: certificates may have changed. Raises CredentialsError."""
+"""Creates a TLS context for each connection, since certificates may have changed. Raises CredentialsError."""
 
 
 def check_url(name: str, url: str, properties: Mapping[str, str]) -> None:
-    """Raises CredentialsError unless the property's address is allowed. Only the same text is the same address."""
+    """Raises CredentialsError unless the property's URL is allowed. URLs are compared as exact text."""
     if urlsplit(url).scheme not in ("https", "http", "file"):
         raise CredentialsError(f"{name} = {url}: must begin with https://, http:// or file:///")
     _check(name, url, ALLOWED_URLS, properties)
@@ -50,7 +50,7 @@ def _check(name: str, value: str, allowing: str, properties: Mapping[str, str]) 
 
 
 def reader(url: str, read: ReadFile, new_context: NewContext) -> Fetch:
-    """Returns what reads an address that was checked."""
+    """Returns a function that reads a URL which has passed `check_url`."""
     parts = urlsplit(url)
     if parts.scheme == "file":
         return lambda: read(unquote(parts.path))
@@ -65,8 +65,8 @@ def fetch(
     new_context: NewContext,
     timeout_s: float = TIMEOUT_S,
 ) -> bytes:
-    """Asks once, with POST where there is a body, and returns the answer. Raises OSError or CredentialsError."""
-    import http.client  # takes long to import, and few need it
+    """Sends one request (POST if there is a body), and returns the response. Raises OSError or CredentialsError."""
+    import http.client  # Slow to import, and rarely needed.
 
     parts = urlsplit(url)
     connection: http.client.HTTPConnection

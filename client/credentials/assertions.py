@@ -1,7 +1,7 @@
-"""A statement of who we are, signed by our own key, for which an issuer gives a bearer token in return.
+"""JWT assertions: signed with our own key, and exchanged for a bearer token at the issuer.
 
-The statement is made of a template, of the claims in `sasl.oauthbearer.assertion.claim.*`, and of the times; or a file
-holds it as it is. Counterpart: JwtBearerJwtRetriever and its AssertionCreators (KIP-1139, RFC 7523).
+An assertion is built from a template, the claims in `sasl.oauthbearer.assertion.claim.*` and the times, or is read from
+a file. Counterpart: JwtBearerJwtRetriever and its AssertionCreators (KIP-1139, RFC 7523).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ CLAIMS: Final = {
 
 
 def assertion_maker(sasl: SaslProperties, now_ms: Callable[[], int]) -> Callable[[], str]:
-    """Returns what makes a statement for each request. That may raise OSError. Raises CredentialsError."""
+    """Returns a function that creates an assertion per request, and may raise OSError. Raises CredentialsError."""
     ready = _file(sasl, READY)
     if ready is not None:
         return lambda: sasl.read(ready).decode("ascii", "replace").strip()
@@ -94,7 +94,7 @@ def _private_key(sasl: SaslProperties, path: str) -> Any:
     passphrase = _text(sasl, PASSPHRASE)
     try:
         data = sasl.read(path)
-        if b"-----BEGIN" not in data:  # As Kafka takes it: the key alone, in base64.
+        if b"-----BEGIN" not in data:  # Kafka also accepts the bare key in base64.
             kind = b"PRIVATE KEY" if passphrase is None else b"ENCRYPTED PRIVATE KEY"
             data = b"-----BEGIN %b-----\n%b\n-----END %b-----\n" % (kind, data.strip(), kind)
         return load_pem_private_key(data, None if passphrase is None else passphrase.encode())

@@ -1,11 +1,11 @@
-"""Where a client has its bearer token from: an issuer's address, a file, or for tests from itself.
+"""The source of a client's bearer token: an issuer's URL, a file, or an unsecured token for tests.
 
-    sasl.oauthbearer.token.endpoint.url    https://...: the issuer is asked with the client's id and secret
-                                           file:///...: the file holds the token
-    without it                             the options unsecuredLogin... of the login module say what is in the token
+    sasl.oauthbearer.token.endpoint.url    https://...: request it with the client id and secret
+                                           file:///...: read it from the file
+    without it                             build it from the login module's unsecuredLogin... options
 
-A token is used until a part of its life is over (`sasl.login.refresh.window.factor`), and then until its end if no
-other can be had. Asking may take long: a node does it beside its loop.
+A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`), and used until it expires if
+the refresh fails. A refresh may block, so a node runs it off the event loop.
 
 Counterpart: DefaultJwtRetriever, ClientCredentialsJwtRetriever, FileJwtRetriever,
 OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).
@@ -60,7 +60,7 @@ _EXTENSION: Final = "Extension_"
 class BearerToken(NamedTuple):
     text: str
     renew_ms: float
-    """From when on another one is wanted, by the wall clock."""
+    """The wall-clock time at which a refresh is due."""
     expires_ms: float
 
     def __repr__(self) -> str:
@@ -101,11 +101,11 @@ class BearerSource:
 
     @property
     def expires_ms(self) -> float:
-        """When the last token ends, by the wall clock."""
+        """The wall-clock time at which the last token expires."""
         return 0.0 if self._token is None else self._token.expires_ms
 
     def token(self) -> str:
-        """Returns a token that counts now. It may take long. Raises AuthenticationError."""
+        """Returns a valid token. May block. Raises AuthenticationError."""
         if self._token is None or not self.is_fresh:
             try:
                 self._token = self._read(self._get())
@@ -115,7 +115,7 @@ class BearerSource:
         return self._token.text
 
     def _read(self, text: str) -> BearerToken:
-        """Raises ValueError, whose text does not hold the token."""
+        """Raises ValueError, whose text never contains the token."""
         try:
             body = text.split(".")[1]
             claims = json.loads(urlsafe_b64decode(body + "=" * (-len(body) % 4)))
@@ -154,7 +154,7 @@ class BearerSource:
         return lambda: _request_token(url, {"grant_type": "client_credentials", **form}, headers, context, timeout_s)
 
     def _own(self, options: Mapping[str, str]) -> Callable[[], str]:
-        """Returns what makes tokens that nobody has signed."""
+        """Returns a function that creates unsigned tokens."""
         lifetime = options.get(f"{_OWN}LifetimeSeconds", "3600")
         if not lifetime.isdecimal():
             raise CredentialsError(f"{_OWN}LifetimeSeconds must be a number of seconds")
@@ -176,7 +176,7 @@ class BearerSource:
 def _request_token(
     url: str, form: Mapping[str, str], headers: Mapping[str, str], new_context: NewContext, timeout_s: float
 ) -> str:
-    """Returns the token that an issuer gives. Raises OSError, or ValueError if its answer holds none."""
+    """Requests a token from the issuer. Raises OSError, or ValueError if the response has none."""
     response = json.loads(fetch(url, urlencode(form).encode(), headers, new_context=new_context, timeout_s=timeout_s))
     token = response.get("access_token") if isinstance(response, dict) else None
     if not isinstance(token, str):
@@ -200,6 +200,6 @@ def _own_claims(options: Mapping[str, str]) -> dict[str, Any]:
             except ValueError:
                 raise CredentialsError(f"{option} must be a number") from None
         elif kind == "ListClaim":
-            # The first character says what stands between the others.
+            # The first character is the list delimiter.
             claims[claim] = value[1:].split(value[0]) if len(value) > 1 else []
     return claims

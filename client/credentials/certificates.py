@@ -1,7 +1,8 @@
-"""What a certificate says that somebody here wants to know: whose it is, under which names, and until when.
+"""Reads the subject, issuer, alternative names and validity of a certificate.
 
-OpenSSL tells Python of these only for certificates that a peer has shown. They are few fields at known places, and are
-read from the bytes."""
+Python exposes these only for a peer's certificate. They are a few fields at known positions, so they are parsed from
+the DER.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +22,17 @@ _BASIC_CONSTRAINTS: Final = bytes((0x55, 0x1D, 0x13))
 
 class Certificate(NamedTuple):
     issuer: bytes
-    """The distinguished name of who has signed it, in DER."""
+    """The issuer's distinguished name, in DER."""
     subject: bytes
-    """The owner's, likewise."""
+    """The subject's distinguished name, in DER."""
     start: tuple[int, bytes]
-    """The moment from which on it is good, and before that the tag of the form in which it is written."""
+    """notBefore, as its ASN.1 tag and content."""
     end: tuple[int, bytes]
-    """The moment up to which it is good, likewise."""
+    """notAfter, likewise."""
     alternative_names: frozenset[tuple[int, bytes]]
-    """Other names of the owner, such as host names, each with the tag of its kind."""
+    """The subject alternative names, such as host names, each with its tag."""
     is_authority: bool
-    """Whether its owner may sign others."""
+    """Whether it is a CA certificate."""
 
     @property
     def expires(self) -> datetime:

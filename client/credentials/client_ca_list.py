@@ -1,8 +1,8 @@
-"""The authorities that a listener names to clients, which choose by them which of their certificates they show.
+"""The list of CAs that a listener sends to clients, which use it to choose their certificate.
 
-OpenSSL has a call for it and Python has none, so the call is made right at the library that Python's `ssl` is linked
-with. Pythons that have OpenSSL within themselves, such as uv's, do not let it be found; then nobody is named, and
-clients show their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+Python does not expose OpenSSL's call for this, so it is made directly on the library that `ssl` is linked with. In
+Pythons with a static OpenSSL, such as uv's, it cannot be found; then no list is sent, and clients present their first
+certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from client.credentials.certificates import read_pem
 from client.credentials.der import element
 
 _NEWEST: Final = (3, 14)
-"""The last release of Python whose contexts are known to begin with the address of OpenSSL's."""
+"""The last Python release whose SSLContext is known to begin with the pointer to OpenSSL's context."""
 NAMES_BYTES_MAX: Final = 30_000
-"""Clients in Java take no message of a handshake that is longer than 32 KB."""
+"""Java clients reject handshake messages above 32 KB."""
 _SEQUENCE: Final = 0x30
 
 
 def set_client_ca_list(context: ssl.SSLContext, trusted: Iterable[str]) -> None:
-    """Names those who have signed what is trusted by these certificates, if that can be done."""
+    """Sets the CA list from the trusted certificates, if this Python allows it."""
     names = dict.fromkeys(
         element(_SEQUENCE, name)
         for certificate in map(read_pem, trusted)
-        # Who trusts a single client by its own certificate accepts it, whoever has signed it.
+        # A client whose own certificate is trusted is accepted regardless of its issuer.
         for name in ([certificate.subject] if certificate.is_authority else [certificate.subject, certificate.issuer])
     )
     if sum(map(len, names)) <= NAMES_BYTES_MAX:
@@ -52,11 +52,11 @@ def _set_names(context: ssl.SSLContext, names: Iterable[bytes]) -> None:
     new_list.restype, new_list.argtypes = c_void_p, []
     append.restype, append.argtypes = c_int, [c_void_p, c_void_p]
     set_list.restype, set_list.argtypes = None, [c_void_p, c_void_p]
-    # Behind what all of Python's objects begin with comes the address of OpenSSL's context.
+    # The pointer to OpenSSL's context follows the Python object header.
     address = c_void_p.from_address(id(context) + object.__basicsize__)
     if options(address) != context.options:
-        return  # It is another library than the one that has made the context.
+        return  # This library did not create the context.
     found = new_list()
     for name in names:
         append(found, name_of(None, byref(c_char_p(name)), len(name)))
-    set_list(address, found)  # The list belongs to the context from now on.
+    set_list(address, found)  # The context now owns the list.

@@ -1,19 +1,19 @@
-"""TLS contexts: what the `ssl.*` properties say, as OpenSSL takes it.
+"""Builds TLS contexts from the `ssl.*` properties.
 
-OpenSSL reads a key from a file only, and many keys come from elsewhere. They are given to it in a file that has no
-name and lies in memory, where the system has such files. Counterpart: DefaultSslEngineFactory.
+OpenSSL reads keys only from files, so keys from other sources are passed in an anonymous in-memory file where the
+system has those. Counterpart: DefaultSslEngineFactory.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import ssl
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from tempfile import TemporaryFile
 from typing import IO, Final
 
-from client.credentials.ciphers import ciphers_of
 from client.credentials.client_ca_list import set_client_ca_list
 from client.credentials.errors import CredentialsError
 from client.credentials.host_names import ClientContext
@@ -30,10 +30,19 @@ _VERSIONS: Final = {
 }
 _IN_MEMORY: Final = "/dev/shm"
 _CLIENT_AUTH: Final = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
+_SUITE: Final = re.compile(r"(?:TLS|SSL)_(\w+?)_WITH_(\w+)")
+_BLOCKS: Final = (("AES_128", "AES128"), ("AES_256", "AES256"), ("3DES_EDE", "DES-CBC3"))
+_OF_TLS_1_3: Final = frozenset(
+    f"TLS_{name}"
+    for name in (
+        *("AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305_SHA256"),
+        *("AES_128_CCM_SHA256", "AES_128_CCM_8_SHA256"),
+    )
+)
 
 
 def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
-    """Returns what a listener speaks TLS with. Raises CredentialsError."""
+    """Returns a listener's TLS context. Raises CredentialsError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     _limit(context, properties)
     if stores.key is None:
@@ -51,7 +60,7 @@ def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
 
 
 def client_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
-    """Returns what a connection to a listener speaks TLS with. Raises CredentialsError."""
+    """Returns the TLS context for connecting to a listener. Raises CredentialsError."""
     context = ClientContext(ssl.PROTOCOL_TLS_CLIENT)
     _limit(context, properties)
     context.check_hostname, context.checks_hosts = False, checks_host(properties)
@@ -62,7 +71,7 @@ def client_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
 
 
 def context_with_system_trust(own: list[str] | None) -> ssl.SSLContext:
-    """Returns a context for servers of HTTPS, which trusts the system's authorities and also the `own` ones."""
+    """Returns a context for HTTPS requests that trusts the system's CAs and the `own` ones."""
     context = client_context({}, Stores(None, None))
     if own is not None:
         _trust(context, own)
@@ -77,7 +86,7 @@ def checks_host(properties: Properties) -> bool:
 
 
 def _limit(context: ssl.SSLContext, properties: Properties) -> None:
-    """Limits versions and ciphers to those that are wanted."""
+    """Restricts TLS versions and cipher suites to the configured ones."""
     context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
     enabled = _list(properties.get("ssl.enabled.protocols", "")) or ["TLSv1.2", "TLSv1.3"]
     unknown = [version for version in enabled if version not in _VERSIONS]
@@ -86,7 +95,7 @@ def _limit(context: ssl.SSLContext, properties: Properties) -> None:
     suites = _list(properties.get("ssl.cipher.suites", ""))
     if suites:
         names, has_newer = ciphers_of(suites)
-        # OpenSSL's suites of TLS 1.3 cannot be chosen from Python: all of them are used, or none.
+        # Python cannot select TLS 1.3 suites: either all are enabled, or none.
         enabled = [version for version in enabled if (has_newer if version == "TLSv1.3" else bool(names))]
         if not enabled:
             raise CredentialsError("ssl.cipher.suites has none that is served here for one of ssl.enabled.protocols")
@@ -111,7 +120,8 @@ def _load(context: ssl.SSLContext, entry: KeyEntry) -> None:
 
 @contextmanager
 def _in_file(text: str) -> Iterator[str]:
-    """Gives the path of a file with the text. It can be read once: on macOS all who open it share one position."""
+    """Yields the path of a file with the text. It can be read only once, because on macOS all readers share one
+    position."""
     with _nameless_file() as file:
         file.write(text.encode())
         file.seek(0)
@@ -121,7 +131,7 @@ def _in_file(text: str) -> Iterator[str]:
 def _nameless_file() -> IO[bytes]:
     if hasattr(os, "memfd_create"):
         return open(os.memfd_create("key"), "w+b")
-    # macOS has no such call, nor have Pythons that are made for old releases of Linux, as conda-forge's are.
+    # macOS lacks memfd_create, as do Pythons built for old Linux releases, such as conda-forge's.
     return TemporaryFile(dir=_IN_MEMORY if os.access(_IN_MEMORY, os.W_OK) else None)
 
 
@@ -143,5 +153,35 @@ def _trust(context: ssl.SSLContext, certificates: list[str] | None) -> None:
         context.load_verify_locations(cadata="".join(certificates))
     except ssl.SSLError as error:
         raise CredentialsError(f"{TRUSTSTORE}: OpenSSL does not take a certificate: {error.reason or error}") from None
-    # As in Java, whatever is in the store is trusted, not only what has signed itself.
+    # As in Java, every certificate in the store is a trust anchor, even if it is not self-signed.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+
+
+def ciphers_of(suites: Sequence[str]) -> tuple[list[str], bool]:
+    """Translates Java's (IANA's) cipher suite names. Returns OpenSSL's names of the suites for TLS up to 1.2, and
+    whether any suite is for TLS 1.3.
+
+    Suites that OpenSSL lacks or this system forbids are omitted.
+    """
+    known = _known()
+    older = [_openssl_name(suite) for suite in suites if suite not in _OF_TLS_1_3]
+    return [name for name in older if name in known], any(suite in _OF_TLS_1_3 for suite in suites)
+
+
+def _openssl_name(suite: str) -> str:
+    match = _SUITE.fullmatch(suite)
+    if match is None:
+        return suite  # It may be OpenSSL's name already.
+    exchange, cipher = match.groups()
+    for java, ours in _BLOCKS:
+        cipher = cipher.replace(java, ours)
+    parts = [] if exchange == "RSA" else [exchange.replace("_", "-")]
+    return "-".join([*parts, cipher.replace("_CBC", "").replace("_SHA256", "-SHA256").replace("_", "-")]).replace(
+        "CHACHA20-POLY1305-SHA256", "CHACHA20-POLY1305"
+    )
+
+
+def _known() -> frozenset[str]:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.set_ciphers("ALL:COMPLEMENTOFALL:@SECLEVEL=0")
+    return frozenset(str(each["name"]) for each in context.get_ciphers())

@@ -1,6 +1,7 @@
-"""The outer form of certificates and keys, DER: each element is a tag, a size and a content.
+"""Minimal DER parsing for certificates and keys: each element is a tag, a length and a content.
 
-What is damaged is a ValueError."""
+Damaged input raises ValueError.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ def content_of(encoded: bytes) -> bytes:
 
 
 def children(encoded: bytes) -> list[tuple[int, bytes]]:
-    """Returns the elements that follow one another, each with its tag and its content."""
+    """Returns the tag and content of each consecutive element."""
     found: list[tuple[int, bytes]] = []
     position = 0
     while position < len(encoded):

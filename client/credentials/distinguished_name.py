@@ -1,8 +1,8 @@
-"""The name of a certificate's owner, as Java writes it: `CN=client,OU=Billing,O=Example,C=DE`.
+"""Formats a distinguished name as Java does: `CN=client,OU=Billing,O=Example,C=DE`.
 
-Kafka's users are named by it, in ACLs and `super.users`, so every character counts. OpenSSL's own ways to write a name
-differ in order, names and escapes; therefore the few fields are read here from the certificate's bytes. Counterpart:
-X500Principal.getName, which is RFC 2253 with Java's names of attributes.
+It is the principal's name in ACLs and `super.users`, so every character matters. OpenSSL's formats differ in order,
+attribute names and escapes, so the fields are parsed from the certificate here. Counterpart: X500Principal.getName (RFC
+2253 with Java's attribute names).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def name_of(subject: bytes) -> str:
 
 
 def common_name(subject: bytes) -> str:
-    """Returns the last one of a distinguished name in DER form; nothing if it has none."""
+    """Returns the last CN of a distinguished name in DER form; empty if it has none."""
     attributes = [children(attribute) for _, parts in children(subject) for _, attribute in children(parts)]
     names = [value.decode("utf-8", "replace") for (_, kind), (_, value) in attributes if _oid(kind) == _COMMON_NAME]
     return names[-1] if names else ""

@@ -1,16 +1,15 @@
-"""Two kinds of failure: what was configured cannot be used, and the other side refuses who we are, or is not whom we
-expect. The text of neither holds a secret."""
+"""Errors for unusable security settings and for failed authentication. Their messages never contain a secret."""
 
 from __future__ import annotations
 
 
 class CredentialsError(Exception):
-    """Keys, certificates or other settings of security cannot be used. The text names the key of the configuration."""
+    """Keys, certificates or other security settings are unusable. The message names the configuration key."""
 
 
 class AuthenticationError(ConnectionError):
-    """One side did not accept who the other is."""
+    """One side rejected the other's identity."""
 
 
 class LoginError(AuthenticationError):
-    """The server has refused a login by SASL. TLS was not the cause."""
+    """The server rejected the SASL login. TLS was not the cause."""

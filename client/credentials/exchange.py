@@ -1,8 +1,8 @@
-"""The client's side of SASL, for commands and for nodes that ask others: pure exchanges, one for each connection.
+"""The client side of the SASL mechanisms: pure state machines, one per connection.
 
-`respond` is given what the server said, b"" at first, and returns what to send next; None says that the exchange is
-over, and the server has proved whatever its mechanism lets it prove. Counterpart: SaslClientAuthenticator,
-ScramSaslClient, OAuthBearerSaslClient, com.sun.security.sasl.PlainClient.
+`respond` takes the server's message (b"" at first) and returns the next one to send. None means that the exchange is
+complete, and that the server has authenticated itself if the mechanism provides for it. Counterparts:
+SaslClientAuthenticator, ScramSaslClient, OAuthBearerSaslClient, com.sun.security.sasl.PlainClient.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class PlainClient:
 
 
 class ScramLogin:
-    """A user's password, with what the last server made of it: deriving that takes milliseconds."""
+    """A user's password, with the last salted password cached, since deriving it takes milliseconds."""
 
     def __init__(self, mechanism: ScramMechanism, name: str, password: str, *, is_token: bool = False) -> None:
         """With `is_token`, name and password are the id and the HMAC of a delegation token."""
@@ -49,7 +49,7 @@ class ScramLogin:
 
 class ScramClient:
     def __init__(self, login: ScramLogin, nonce: str) -> None:
-        """`nonce` is drawn anew for each exchange."""
+        """`nonce` must be random and new for each exchange."""
         self.mechanism = login.mechanism.name
         self._login = login
         self._first = scram.client_first(login.name, nonce, is_token=login.is_token)
@@ -87,7 +87,7 @@ class ScramClient:
 
 
 class BearerClient:
-    """OAUTHBEARER. Where the token comes from is not its concern."""
+    """The client side of OAUTHBEARER, for a given token."""
 
     mechanism = "OAUTHBEARER"
 

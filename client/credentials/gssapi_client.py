@@ -1,7 +1,7 @@
-"""GSSAPI on the client's side: a Kerberos ticket for the service of a host.
+"""The client side of GSSAPI: gets a Kerberos ticket for a host's service.
 
-The ticket comes with the key of a keytab, or from the cache that `kinit` fills. Having one may take long, so a node
-makes exchanges beside its loop. Counterpart: KerberosLogin, SaslClientAuthenticator (RFC 4752).
+The ticket comes from a keytab, or from the cache that `kinit` fills. Getting one may block, so a node creates exchanges
+off the event loop. Counterparts: KerberosLogin, SaslClientAuthenticator (RFC 4752).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ SERVICE: Final = "sasl.kerberos.service.name"
 
 
 def gssapi_clients(sasl: SaslProperties) -> Callable[[str], GssapiClient]:
-    """Returns what makes exchanges with the server of a name. Raises CredentialsError."""
+    """Returns a function that creates an exchange for a host name. Raises CredentialsError."""
     gssapi = library()
     module = sasl.find_module(GSSAPI)
     options = {} if module is None else module.options
@@ -50,7 +50,7 @@ class GssapiClient:
     def __init__(self, gssapi: Any, context: Any) -> None:
         self._gssapi = gssapi
         self._context = context
-        # The only step that asks others than the server.
+        # The only step that may contact the KDC.
         self._first: bytes | None = context.step()
         self._has_chosen = False
 

@@ -1,4 +1,4 @@
-"""Why a TLS handshake came to nothing, in words for whoever has to mend it."""
+"""Explains failed TLS handshakes to operators."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ _CAUSES: Final = {
 
 
 _UNKNOWN_SIGNER: Final = frozenset({18, 19, 20, 21})
-"""OpenSSL's codes for certificates that do not lead to one that is trusted."""
+"""OpenSSL's codes for a chain that leads to no trusted certificate."""
 
 
 def describe_handshake_error(error: ssl.SSLError, *, is_server: bool) -> str:
-    """Returns the cause in plain words, as half a sentence about the other side."""
+    """Returns the cause as a clause about the peer."""
     if isinstance(error, ssl.SSLCertVerificationError):
         whose = "the client's certificate" if is_server else "its certificate"
         if error.verify_code in _UNKNOWN_SIGNER:

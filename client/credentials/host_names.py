@@ -1,8 +1,8 @@
-"""Whether a certificate is for the host that a client connects to, as Java sees it.
+"""Host name verification by Java's rules.
 
-OpenSSL takes neither `kafka-*.example.com` nor `*.internal`, nor a host's name with a full stop at its end, and clients
-in Java take all of them. So the names are compared here, at the end of the handshake and before anything else is said.
-Counterparts: HostnameChecker, and Utilities.rawToSNIHostName.
+Java clients accept `kafka-*.example.com`, `*.internal` and host names with a trailing dot, and OpenSSL accepts none of
+them. So names are compared here, after the handshake and before any data is sent. Counterparts: HostnameChecker,
+Utilities.rawToSNIHostName.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from client.credentials.distinguished_name import common_name
 _DNS_NAME: Final = 0x82
 _IP_ADDRESS: Final = 0x87
 _IS_ANOTHER: Final = 62
-"""OpenSSL's code for a certificate of another host."""
+"""OpenSSL's code for a host name mismatch."""
 
 
 class ClientContext(ssl.SSLContext):
-    """For connections to hosts whose names are checked as in Java; without `checks_hosts` they are not."""
+    """Verifies host names as Java does, if `checks_hosts` is set."""
 
     checks_hosts = True
 
@@ -55,8 +55,7 @@ def _with_bare_host(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def bare_host(host: str) -> str:
-    """Returns the name as certificates have it. A full stop at its end is for resolvers alone, and brackets are for
-    addresses with a port behind them."""
+    """Returns the name as certificates spell it: without a trailing dot or the brackets of an IPv6 address."""
     return host.removesuffix(".").removeprefix("[").removesuffix("]")
 
 
@@ -73,11 +72,11 @@ def _check(connection: ssl.SSLObject | ssl.SSLSocket) -> None:
 
 
 def is_for_host(certificate: bytes, host: str) -> bool:
-    """`certificate` is in DER form. International names of hosts are as resolvers are asked for them."""
+    """`certificate` is in DER form. An international host name must be in its ASCII (IDNA) form."""
     try:
         read = read_certificate(certificate)
     except ValueError:
-        return False  # OpenSSL takes it, and nobody can say whose it is.
+        return False  # OpenSSL accepts it, but its subject cannot be parsed.
     try:
         return (_IP_ADDRESS, ip_address(host).packed) in read.alternative_names
     except ValueError:
@@ -91,5 +90,5 @@ def _fits(host: str, name: str) -> bool:
     if rest != rest_of_name or "*" not in pattern:
         return host == name
     if not rest or (pattern != "*" and label.startswith("xn--")):
-        return False  # All hosts of a kind, or a part of a name whose letters are written as others.
+        return False  # The wildcard is too broad, or is part of a punycode label.
     return fnmatchcase(label, re.sub(r"([?[])", r"[\1]", pattern))

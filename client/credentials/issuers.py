@@ -1,8 +1,7 @@
-"""Whom we trust to be the issuer of bearer tokens, where it is asked by https.
+"""The TLS trust for HTTPS requests to a token issuer.
 
-As for Apache Kafka, options `ssl.*` of the login module say it. Without them it is whom the system trusts, and the
-authorities of `ssl.truststore.*` as well, for a company's own issuer has its certificate from these. Counterpart:
-JaasOptionsUtils.createSSLSocketFactory.
+As in Apache Kafka, the login module's `ssl.*` options define it. Without them, the system's CAs are trusted, plus those
+of `ssl.truststore.*`, which often sign a company's own issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
 """
 
 from __future__ import annotations
@@ -22,14 +21,14 @@ logger = logging.getLogger(__name__)
 
 
 def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
-    """Returns what to speak TLS with to an issuer. This reads files. Raises CredentialsError."""
+    """Returns the TLS context for the issuer. Reads files. Raises CredentialsError."""
     module = sasl.find_module("OAUTHBEARER")
     options = {} if module is None else {name: text for name, text in module.options.items() if name.startswith("ssl.")}
     if options:
         return client_context(options, read_stores(options, sasl.read))
     try:
         own = trusted_certificates(sasl.properties, sasl.read)
-    except CredentialsError as error:  # The issuer may have no need of it.
+    except CredentialsError as error:  # The issuer may not need this trust store.
         logger.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
         own = None
     return context_with_system_trust(own)

@@ -1,12 +1,11 @@
-"""JAAS configurations: what Kafka's users write in `sasl.jaas.config`, or in the file that
-`-Djava.security.auth.login.config` names. They are read as the few forms that Kafka documents;
-texts of errors never hold the value of an option.
+"""Parses JAAS configurations: `sasl.jaas.config`, and the file that `-Djava.security.auth.login.config` names. Only the
+forms that Kafka documents are accepted. Error messages never contain an option's value.
 
     MODULE FLAG OPTION="VALUE" ...;                      a property: one module
     CONTEXT { MODULE FLAG OPTION="VALUE" ...; ... };     a file: modules by context (KafkaServer, KafkaClient, ...)
 
-A module is a name in a table here. Nothing is loaded by its name, and any other than Kafka's own is refused: such names
-have been a way to run foreign code. Counterpart: JaasConfig, JaasContext, com.sun.security.auth.login.ConfigFile.
+Module names are looked up in a table and never loaded. Modules other than Kafka's are rejected, since such names have
+been used to run foreign code. Counterparts: JaasConfig, JaasContext, com.sun.security.auth.login.ConfigFile.
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ def parse_property(text: str) -> LoginModule:
 
 
 def text_of_file(data: bytes) -> str:
-    """Returns the text of a JAAS file. Java reads UTF-8 alone, and people save others."""
+    """Decodes a JAAS file. Java reads only UTF-8, but people save other encodings."""
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.decode("utf-16", "replace")
     try:
@@ -81,7 +80,7 @@ def text_of_file(data: bytes) -> str:
 
 
 def as_property(module: LoginModule) -> str:
-    """Returns what `parse_property` reads as this module."""
+    """The inverse of `parse_property`."""
     options = (f' {key}="{_IN_QUOTES.sub(_escape, value)}"' for key, value in module.options.items())
     return f"{module.name} required{''.join(options)};"
 
@@ -91,9 +90,10 @@ def _escape(match: re.Match[str]) -> str:
 
 
 def parse_file(text: str, other: str | None = None) -> dict[str, tuple[LoginModule, ...]]:
-    """Reads a JAAS file: the modules of each context. Raises CredentialsError.
+    """Parses a JAAS file into the modules of each context. Raises CredentialsError.
 
-    Contexts that are not Kafka's may have modules of others; they are left out, but for the one named `other`."""
+    Contexts of other programs may use foreign modules, and are skipped, except the one named `other`.
+    """
     tokens = _Tokens(text)
     contexts: dict[str, tuple[LoginModule, ...]] = {}
     while not tokens.is_at_end:
@@ -136,7 +136,7 @@ class _Tokens:
         return self._position == len(self._tokens)
 
     def skip(self, sign: str) -> bool:
-        """Whether the sign comes next. If so, it is passed."""
+        """Consumes the sign if it comes next, and returns whether it did."""
         if self.is_at_end or self._tokens[self._position] != _Token("sign", sign):
             return False
         self._position += 1

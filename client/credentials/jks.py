@@ -1,7 +1,7 @@
-"""Java's old format of key stores, JKS: what `keytool` wrote by default until Java 9.
+"""Reads JKS key stores, the default of `keytool` before Java 9.
 
-Keys are hidden by a stream of SHA-1 digests, and a digest at the end tells whether the password is right. Java calls
-the format weak, and reads it still. Counterpart: sun.security.provider.JavaKeyStore, KeyProtector.
+Keys are encrypted with a SHA-1 key stream, and a final digest verifies the password. Java calls the format weak but
+still reads it. Counterparts: sun.security.provider.JavaKeyStore, KeyProtector.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class JksError(ValueError):
 class JksKey(NamedTuple):
     name: str
     content: bytes
-    """The key, hidden."""
+    """The encrypted key."""
     certificates: list[bytes]
 
 
@@ -38,9 +38,10 @@ class JksStore(NamedTuple):
 
 
 def read_jks(content: bytes, password: str | None) -> JksStore:
-    """Returns what is in a store, certificates in DER form.
+    """Returns the keys and the DER certificates of a store.
 
-    Without a password, nothing tells whether somebody has changed the store. Raises JksError."""
+    Without a password, its integrity is not verified. Raises JksError.
+    """
     if password is not None:
         digest = hashlib.sha1(_encoded(password) + _WHITENER + content[:-_DIGEST_BYTES]).digest()
         if not hmac.compare_digest(digest, content[-_DIGEST_BYTES:]):
@@ -51,7 +52,7 @@ def read_jks(content: bytes, password: str | None) -> JksStore:
     for _ in range(count):
         (kind,) = reader.take(">I")
         name = reader.text().decode("utf-8", "replace")
-        reader.take(">Q")  # when it was made
+        reader.take(">Q")  # creation time
         if kind == _TRUSTED:
             store.trusted.append(reader.certificate(version))
         elif kind == _KEY_ENTRY:
@@ -88,7 +89,7 @@ class _Reader:
 
     def certificate(self, version: int) -> bytes:
         if version > 1:
-            self.text()  # its kind, which is always X.509
+            self.text()  # the type, always X.509
         return self.block()
 
     def _bytes(self, size: int) -> bytes:
@@ -100,9 +101,10 @@ class _Reader:
 
 
 def decrypt_key(hidden: bytes, password: str) -> bytes:
-    """Returns a private key in PKCS 8. It was hidden with a password: salt, hidden key, and a digest of both.
+    """Returns the private key as PKCS 8. The input is the salt, the encrypted key and a digest.
 
-    Raises JksError."""
+    Raises JksError.
+    """
     [_, (_, secret)] = children(content_of(hidden))
     secret_key = _encoded(password)
     salt, body, check = secret[:_DIGEST_BYTES], secret[_DIGEST_BYTES:-_DIGEST_BYTES], secret[-_DIGEST_BYTES:]

@@ -1,4 +1,4 @@
-"""What both sides of GSSAPI have in common: the library, which is an extra, and where keys are."""
+"""Shared by the client and server sides of GSSAPI: the optional library, and the keytab's location."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from client.credentials.errors import CredentialsError
 from client.packages import install_command
 
 NO_LAYER: Final = b"\x01\x00\x00\x00"
-"""What is agreed on after the tickets: nothing protects the rest of the connection."""
+"""The security layer negotiated after the tickets: none."""
 
 
 def library() -> Any:

@@ -1,4 +1,4 @@
-"""A login by SASL as requests and answers, for whoever sends them: a peer's link, or a command's blocking connection.
+"""A SASL login as a generator of requests, shared by inter-node connections and the blocking client.
 
 Counterpart: SaslClientAuthenticator, from its handshake on.
 """
@@ -16,9 +16,10 @@ from protocol.schema import Message
 
 
 def login(client: SaslClient) -> Generator[Message, Message, float]:
-    """Yields the requests by which a client proves who it is, and takes the answer to each.
+    """Yields the authentication requests, and is sent the response to each.
 
-    Returns for how many seconds that is good; infinity stands for ever. Raises AuthenticationError."""
+    Returns the session lifetime in seconds, which may be infinite. Raises AuthenticationError.
+    """
     shaken = yield SaslHandshakeRequest(mechanism=client.mechanism)
     assert isinstance(shaken, SaslHandshakeResponse)
     if shaken.error_code:
@@ -30,7 +31,7 @@ def login(client: SaslClient) -> Generator[Message, Message, float]:
         assert isinstance(response, SaslAuthenticateResponse)
         if response.error_code:
             reported = response.error_message or f"it refused the login: error {response.error_code}"
-            # Why a token is refused is told to programs (RFC 7628).
+            # The server gives the reason in a machine-readable form (RFC 7628).
             raise LoginError(f"the token is refused: {reported}" if reported.startswith("{") else reported)
         token, lifetime_ms = client.respond(response.auth_bytes), response.session_lifetime_ms
     return lifetime_ms / 1000 if lifetime_ms else math.inf

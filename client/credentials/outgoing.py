@@ -1,7 +1,7 @@
-"""How a connection that we open proves who we are, and whom it trusts.
+"""The credentials and the trust of outgoing connections.
 
-There is one `Outgoing` for each kind of listener that a node connects to, and one for a command with its properties.
-Those of a node are given new properties when keys or certificates change; connections that are open stay as they are.
+A node has one `Outgoing` for each kind of listener that it connects to, and a command has one. A node's get new
+properties when keys or certificates change; open connections are not affected.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ class SaslClient(Protocol):
     mechanism: str
 
     def respond(self, challenge: bytes) -> bytes | None:
-        """Returns what answers a challenge. The first one is empty.
+        """Returns the response to a challenge. The first challenge is empty.
 
-        None means that nothing is to be sent any more. Raises AuthenticationError if the server is not who it should
-        be."""
+        None means that the exchange is complete. Raises AuthenticationError if the server fails to authenticate itself.
+        """
         ...
 
 
@@ -53,31 +53,31 @@ class Outgoing:
         stores: Stores | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
-        """`protocol` is the security protocol. `login` says who we are, if that does not follow from the properties as
-        they are for a client; `run` is for loops that must not wait. `stores` are those of the properties, where they
-        have been read; `now_ms` is for those with several keys. Raises CredentialsError."""
+        """`protocol` is the security protocol. `login` replaces the client login that the properties describe. `run`
+        moves blocking work off an event loop. `stores` are the properties' stores, if already read; `now_ms` selects
+        among several keys. Raises CredentialsError."""
         self.protocol = protocol
         self._read = read
         self._now_ms = now_ms
         self._run = run
         self._login = login
         if login is None and protocol in OVER_SASL:
-            from client.credentials.sasl_login import login_of_client  # who is not asked does without it
+            from client.credentials.sasl_login import login_of_client  # Only SASL needs it.
 
             self._login = login_of_client(properties or {}, read)
         self._context = self.prepared(properties or {}, stores)
 
     def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
-        """Returns what `adopt` takes. This may read files, and may be done on any thread. Raises CredentialsError."""
+        """Returns the argument for `adopt`. May read files, on any thread. Raises CredentialsError."""
         if self.protocol not in OVER_TLS:
             return None
-        from client.credentials.contexts import client_context  # an open node does without it
+        from client.credentials.contexts import client_context  # Only TLS needs it.
         from client.credentials.stores import read_stores
 
         return client_context(properties, stores or read_stores(properties, self._read, self._now_ms))
 
     def adopt(self, context: ssl.SSLContext | None) -> None:
-        """Takes new credentials. Connections that are open keep the old ones."""
+        """Switches to new credentials. Open connections keep the old ones."""
         self._context = context
 
     def with_login(self, login: Login | None) -> Outgoing:
@@ -87,21 +87,22 @@ class Outgoing:
         return other
 
     def tls(self) -> ssl.SSLContext | None:
-        """Returns what to speak TLS with; None for a connection in plain text."""
+        """Returns the TLS context; None for plaintext."""
         return self._context
 
     def sasl(self, host: str) -> SaslClient | None:
-        """Returns a new exchange with the server of that name; None where none is wanted.
+        """Returns a new SASL exchange for the host; None without SASL.
 
-        It may take long. Raises AuthenticationError."""
+        May block. Raises AuthenticationError.
+        """
         return None if self._login is None else self._login.client(host)
 
     async def sasl_beside(self, host: str) -> SaslClient | None:
-        """Returns the same as `sasl`, and lets the loop go on meanwhile."""
+        """Like `sasl`, but does not block the event loop."""
         if self._login is None or self._login.is_ready or self._run is None:
             return self.sasl(host)
         return await self._run(self._login.client, host)
 
 
 OPEN: Final = Outgoing()
-"""Connects in plain text, and says nothing of who we are."""
+"""Plaintext without authentication."""

@@ -1,7 +1,7 @@
-"""PEM: certificates and private keys as text, in a file or within a property.
+"""Parses PEM certificates and private keys from a file or a property.
 
-In a property there are often no line breaks, since `.properties` files join lines, and Kafka does without them. OpenSSL
-does not, so what is found here is written anew. Counterpart: DefaultSslEngineFactory.PemParser.
+Properties often lack line breaks, because `.properties` files join lines. Kafka accepts that and OpenSSL does not, so
+entries are reformatted. Counterpart: DefaultSslEngineFactory.PemParser.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ def entries(text: str, kind: str) -> list[str]:
 
 
 def written(name: str, content: bytes) -> str:
-    """Returns an entry with a content in DER form."""
+    """Returns the PEM entry for DER content."""
     return _written(name, base64.b64encode(content).decode())
 
 
 def _written(name: str, body: str) -> str:
-    if ":" not in body:  # Else it has headers, whose line breaks count.
+    if ":" not in body:  # Otherwise it has headers, whose line breaks matter.
         body = "\n".join(textwrap.wrap("".join(body.split()), 64))
     return f"-----BEGIN {name}-----\n{body.strip()}\n-----END {name}-----\n"

@@ -1,7 +1,7 @@
-"""PKCS 12: what `keytool` writes by default since Java 9, also under names that end in .jks.
+"""Reads PKCS 12 stores, the default of `keytool` since Java 9, even for files named .jks.
 
-The library tells of one key in a store. Where there are several, they are found here: each is in a bag of its own,
-as PKCS 8, with its name beside it. Counterpart: sun.security.pkcs12.PKCS12KeyStore.
+The library returns only one key per store. Further keys are parsed here: each is a PKCS 8 bag with an alias.
+Counterpart: sun.security.pkcs12.PKCS12KeyStore.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 _DATA: Final = bytes.fromhex("2a864886f70d010701")
 _KEY_BAGS: Final = frozenset(bytes.fromhex(f"2a864886f70d010c0a01{last}") for last in ("01", "02"))
-"""A key in plain text, and one that is encrypted."""
+"""The bag types of unencrypted and encrypted keys."""
 _FRIENDLY_NAME: Final = bytes.fromhex("2a864886f70d010914")
 
 
@@ -32,14 +32,14 @@ class Pkcs12Key(NamedTuple):
     content: bytes
     """The key as PKCS 8."""
     certificates: list[bytes]
-    """The certificate of the key, and behind it those that vouch for it."""
+    """The key's certificate, followed by its chain."""
 
     def __repr__(self) -> str:
         return f"Pkcs12Key({self.name!r})"
 
 
 class Pkcs12Store(NamedTuple):
-    """What is in a store, in DER form."""
+    """The contents of a store, in DER form."""
 
     keys: list[Pkcs12Key]
     trusted: list[bytes]
@@ -63,8 +63,8 @@ def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
             keys = [_with_chain(name, load_der_private_key(key, secret), certificates) for name, key in bags]
     except ValueError as error:
         raise Pkcs12Error(_why(str(error), password)) from None
-    # Java trusts the key's own certificate and those that were imported. The others only vouch for the key; it calls
-    # each of these by its owner, and OpenSSL gives them no name.
+    # Java trusts the key's own certificate and imported ones. The others only form the key's chain; Java names each of
+    # those after its subject, and OpenSSL gives them no name.
     imported = [
         _der(each.certificate)
         for each in store.additional_certs
@@ -74,18 +74,18 @@ def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
 
 
 def _key_bags(content: bytes) -> list[tuple[str, bytes]]:
-    """Returns the keys, each with its name. Parts that are encrypted as a whole have certificates."""
+    """Returns the keys with their aliases. Parts that are encrypted as a whole hold certificates."""
     try:
         _version, (_, safe), *_ = children(content_of(content))
         parts = [children(part) for _, part in _sequence(children(safe))]
         bags = [children(bag) for part in parts if part[0][1] == _DATA for _, bag in _sequence(part)]
         return [(_name_of(attributes), key) for (_, kind), (_, key), *attributes in bags if kind in _KEY_BAGS]
     except ValueError:
-        return []  # The library also reads what is not strictly DER.
+        return []  # The library also accepts input that is not strict DER.
 
 
 def _sequence(part: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
-    """Returns what is in the sequence in the octets of a part."""
+    """Returns the elements of the sequence inside a part's octet string."""
     _kind, (_, octets) = part
     return children(content_of(content_of(octets)))
 
@@ -99,12 +99,12 @@ def _name_of(attributes: list[tuple[int, bytes]]) -> str:
 
 
 def _with_chain(name: str, key: PrivateKeyTypes, certificates: list[PKCS12Certificate]) -> Pkcs12Key:
-    """Returns a key with its certificate, who has signed that, who has signed that one, and so on."""
+    """Returns a key with its certificate chain."""
     from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
     public = key.public_key()
     own = [each for each in certificates if each.certificate.public_key() == public]
-    # A certificate that was renewed may be there beside the new one, with the same key.
+    # An old certificate for the same key may remain beside the renewed one.
     own.sort(key=lambda each: each.friendly_name != name.encode())
     chain = [each.certificate for each in own[:1]]
     by_subject = {each.certificate.subject: each.certificate for each in certificates}

@@ -1,6 +1,6 @@
-"""Who we are to others, by SASL: a mechanism and what it needs, from which each connection gets an exchange of its own.
+"""A SASL login: a mechanism and its credentials, from which each connection gets its own exchange.
 
-Counterpart: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClientCallbackHandler.
+Counterparts: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClientCallbackHandler.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from client.credentials.stores import ReadFile
 
 NewClient = Callable[[str], "SaslClient"]
-"""Makes an exchange with the server of a name."""
+"""Creates an exchange for a host name."""
 
 
 def _wall_ms() -> int:
@@ -31,24 +31,24 @@ def _wall_ms() -> int:
 
 
 def login_of_client(properties: Mapping[str, str], read: ReadFile) -> SaslLogin:
-    """Returns who a client is by its properties. Raises CredentialsError."""
+    """Returns the login that a client's properties describe. Raises CredentialsError."""
     return SaslLogin(SaslProperties(properties, read), properties.get("sasl.mechanism", "GSSAPI").strip())
 
 
 class Login(Protocol):
     @property
     def is_ready(self) -> bool:
-        """Whether `client` returns at once. If not, others may have to be asked."""
+        """Whether `client` returns without blocking on a token issuer or a KDC."""
         ...
 
     @property
     def client(self) -> NewClient:
-        """Makes an exchange with the server of a name. Raises AuthenticationError."""
+        """Creates an exchange for a host name. Raises AuthenticationError."""
         ...
 
 
 class NoLogin:
-    """Stands for a login that nobody has configured, where none is likely to be needed."""
+    """A placeholder for a login that is not configured, and probably not needed."""
 
     is_ready = True
 
@@ -69,7 +69,7 @@ class SaslLogin:
         draw: Callable[[], bytes] = lambda: os.urandom(16),
         now_ms: Callable[[], int] = _wall_ms,
     ) -> None:
-        """`draw` returns random bytes, others each time. Raises CredentialsError."""
+        """`draw` returns fresh random bytes. Raises CredentialsError."""
         self._source: BearerSource | None = None
         self._asks_others = mechanism == "GSSAPI"
         self.client = self._new_client(sasl, mechanism, draw, now_ms)
@@ -95,7 +95,7 @@ class SaslLogin:
             self._source = source = BearerSource(sasl, now_ms)
             return lambda host: BearerClient(source.token(), source.extensions)
         if mechanism == "GSSAPI":
-            from client.credentials.gssapi_client import gssapi_clients  # an extra, which few need
+            from client.credentials.gssapi_client import gssapi_clients  # An optional dependency.
 
             return gssapi_clients(sasl)
         raise CredentialsError(f"there is no SASL mechanism {mechanism}; known are {', '.join(MODULE_OF_MECHANISM)}")

@@ -1,8 +1,8 @@
-"""The `sasl.*` properties of a listener, or of a client: what stands for one mechanism, and its login module.
+"""Looks up the `sasl.*` properties and the login module of a listener or a client, by mechanism.
 
-A listener's properties may have the mechanism in front (`plain.sasl.jaas.config`), which counts first. Where no
-property has a login module, the JAAS file of `java.security.auth.login.config` is looked at: for a listener the context
-`NAME.KafkaServer` or `KafkaServer`, for a client `KafkaClient`. Counterpart: JaasContext, ConfigurationUtils.
+A listener's property with the mechanism as a prefix (`plain.sasl.jaas.config`) takes precedence. If no property has a
+login module, the JAAS file of `java.security.auth.login.config` is used: the context `NAME.KafkaServer` or
+`KafkaServer` for a listener, `KafkaClient` for a client. Counterparts: JaasContext, ConfigurationUtils.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ JAAS: Final = "sasl.jaas.config"
 JAAS_FILE: Final = "java.security.auth.login.config"
 ALLOWED_MODULES: Final = "org.apache.kafka.allowed.login.modules"
 DISALLOWED_MODULES: Final = "org.apache.kafka.disallowed.login.modules"
-"""Counts only where the other is not set, as in Kafka."""
+"""Applies only if the allow-list is not set, as in Kafka."""
 
 
 class SaslProperties:
@@ -67,8 +67,8 @@ class SaslProperties:
         return found
 
     def find_module(self, mechanism: str) -> LoginModule | None:
-        """Returns the login module of a mechanism; None if nobody has configured one. Raises CredentialsError."""
-        # As in Kafka, what a listener has without the name of a mechanism counts for none.
+        """Returns the login module of a mechanism; None if none is configured. Raises CredentialsError."""
+        # As in Kafka, a listener's value without a mechanism prefix is ignored.
         key = JAAS if self.listener_name is None else f"{mechanism.lower()}.{JAAS}"
         text, wanted = self.properties.get(key), MODULE_OF_MECHANISM[mechanism]
         if text is None:
@@ -78,14 +78,14 @@ class SaslProperties:
             self._check_allowed(module)
         except CredentialsError as error:
             raise CredentialsError(f"{self._key(mechanism)}: {error}") from None
-        # A client's name and password count whichever of the two modules has them.
+        # A client's name and password are accepted from either of the two modules.
         is_alike = self.listener_name is None and {module.name, wanted} == {PLAIN, SCRAM}
         if module.name != wanted and not is_alike:
             raise CredentialsError(f"{self._key(mechanism)}: {mechanism} needs {wanted}, not {module.name}")
         return module
 
     def _check_allowed(self, module: LoginModule) -> None:
-        """Raises CredentialsError if the operator does not want the login module."""
+        """Raises CredentialsError if the operator has disallowed the login module."""
         if ALLOWED_MODULES in self.properties:
             if module.name not in self.listed(ALLOWED_MODULES, ""):
                 raise CredentialsError(f"{module.name} is not allowed: add it to {ALLOWED_MODULES}")

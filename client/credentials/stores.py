@@ -1,7 +1,7 @@
-"""Key stores and trust stores, as the `ssl.*` properties name them.
+"""Reads the key stores and trust stores that the `ssl.*` properties name.
 
-What a store holds comes out as PEM, which is what OpenSSL takes. Which properties may stand beside each other is
-Kafka's rule. Counterpart: DefaultSslEngineFactory, createKeystore and createTruststore.
+The contents are returned as PEM, for OpenSSL. Kafka's rules decide which properties may be combined. Counterpart:
+DefaultSslEngineFactory.createKeystore and createTruststore.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ PEM: Final = "PEM"
 
 _BINARY: Final = ("JKS", "PKCS12")
 _SEQUENCE: Final = b"\x30"
-"""How a PKCS 12 store begins."""
+"""The first byte of a PKCS 12 store."""
 
 Properties = Mapping[str, str]
 ReadFile = Callable[[str], bytes]
@@ -35,7 +35,7 @@ Now = Callable[[], int]
 
 
 class KeyEntry(NamedTuple):
-    """A private key with its certificate, which comes first, and those that vouch for it."""
+    """A private key with its certificate, followed by the rest of the chain."""
 
     key: str
     password: str | None
@@ -123,7 +123,7 @@ def _check_no_password(properties: Properties, store: str) -> None:
 
 
 def _content(properties: Properties, store: str, read: ReadFile) -> bytes:
-    """Returns the bytes of a store's file, which are of the type that the properties say."""
+    """Returns the bytes of a store's file, after checking them against the configured type."""
     location, kind = properties[f"{store}.location"], _type(properties, store)
     if kind not in (PEM, *_BINARY):
         raise CredentialsError(f"{store}.type = {kind}: must be one of {', '.join((PEM, *_BINARY))}")
@@ -153,7 +153,7 @@ def _about(place: str) -> Iterator[None]:
 
 
 def _binary_entry(content: bytes, password: str, key_password: str | None, now_ms: int) -> KeyEntry | None:
-    """Returns a key of a store. Java takes either format for the other; so it does not matter which is said."""
+    """Returns a key of a JKS or PKCS 12 store. Java accepts either format under either type."""
     is_jks = content.startswith(jks.MAGIC)
     found = _chosen(jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys, now_ms)
     if found is None:
@@ -163,9 +163,10 @@ def _binary_entry(content: bytes, password: str, key_password: str | None, now_m
 
 
 def _chosen(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> JksKey | Pkcs12Key | None:
-    """Returns the first key that is good now, in the order in which Java has their names; the first where none is good.
+    """Returns the first currently valid key in Java's order of aliases, or the first key if none is valid.
 
-    Java takes the first in any case. Counterpart: SunX509KeyManagerImpl."""
+    Java always takes the first. Counterpart: SunX509KeyManagerImpl.
+    """
     in_order, now = hash_order(keys, lambda key: key.name.lower()), datetime.fromtimestamp(now_ms / 1000, UTC)
     for key in in_order if len(in_order) > 1 else ():
         if read_certificate(key.certificates[0]).is_good(now):
@@ -174,7 +175,7 @@ def _chosen(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> JksKey | Pkcs12K
 
 
 def _binary_trusted(content: bytes, password: str | None) -> list[str]:
-    """Returns what a store trusts: what was imported as such, and the certificates of its own keys."""
+    """Returns a store's trusted certificates: the imported ones, and those of its own keys."""
     if content.startswith(jks.MAGIC):
         store = jks.read_jks(content, password)
         return _as_pem([*store.trusted, *(key.certificates[0] for key in store.keys)])

@@ -1,6 +1,7 @@
-"""A handshake within this process: whether one side would accept the other.
+"""An in-memory TLS handshake that checks whether two contexts accept each other.
 
-Counterpart: SslFactory.SslEngineValidator."""
+Counterpart: SslFactory.SslEngineValidator.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ _TURNS_MAX: Final = 10
 
 
 def check_handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str | None = None) -> None:
-    """Raises CredentialsError if the two do not come together. A client that looks at host names needs `host`."""
+    """Raises CredentialsError if the handshake fails. A client that verifies host names needs `host`."""
     to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [
         client.wrap_bio(to_client, to_server, server_hostname=host),

@@ -1,5 +1,5 @@
-"""TLS on the way to a ZooKeeper, as Kafka tells its tools and brokers of it: `zookeeper.ssl.*`. The client, kazoo, does
-not read key stores, so its connections are made secure here."""
+"""TLS for ZooKeeper connections, configured by Kafka's `zookeeper.ssl.*`. kazoo cannot read key stores, so its sockets
+are wrapped here."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from client.credentials.outgoing import read_file
 from client.credentials.stores import read_stores
 
 NewSocket = Callable[[Any, str | None], Any]
-"""Makes a connection to a host secure."""
+"""Wraps a socket to a host in TLS."""
 
 _PREFIX: Final = "zookeeper."
 
@@ -33,7 +33,7 @@ def tls_to_zookeeper(properties: Mapping[str, str]) -> NewSocket | None:
 
 
 class ZooKeeperHandler(SequentialThreadingHandler):  # type: ignore[misc]
-    """For a KazooClient, which is told `use_ssl` as well."""
+    """The handler for a KazooClient, which also needs `use_ssl`."""
 
     def __init__(self, tls: NewSocket | None) -> None:
         super().__init__()

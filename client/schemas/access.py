@@ -1,11 +1,11 @@
-"""Logins and certificates for a registry, from the properties of Confluent's clients.
+"""Credentials and certificates for a registry, from the properties of Confluent's clients.
 
     basic.auth.credentials.source     USER_INFO (basic.auth.user.info), SASL_INHERIT (sasl.jaas.config), or URL
     bearer.auth.credentials.source    STATIC_TOKEN (bearer.auth.token), or SASL_OAUTHBEARER_INHERIT
     schema.registry.ssl.*             the stores, under the names of Kafka's `ssl.*`
 
-Each key may have `schema.registry.` in front. Without a source, the key that is set decides. Without
-`schema.registry.ssl.*` the client trusts the system's authorities and those of `ssl.truststore.*`.
+Each key may have the prefix `schema.registry.`. Without a source, the key that is set decides. Without
+`schema.registry.ssl.*` the client trusts the system's CAs and those of `ssl.truststore.*`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A bounded cache for several threads."""
+"""A bounded, thread-safe LRU cache."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The failures of a request to a registry, and of data that does not fit its schema."""
+"""Errors of registry requests, and of data that does not match its schema."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ REFERENCE_EXISTS: Final = 42206
 
 
 class RegistryUnavailableError(ClientError):
-    """No address of the registry gave an answer of a registry."""
+    """None of the addresses responded as a registry."""
 
 
 class RegistryRefusedError(ClientError):
-    """The registry answered with an error."""
+    """The registry responded with an error."""
 
     def __init__(self, status: int, code: int, message: str) -> None:
         super().__init__(message)
         self.status = status
-        """The status of HTTP."""
+        """The HTTP status."""
         self.code = code
-        """The `error_code` of the answer."""
+        """The `error_code` of the response."""
 
 
 class UnusableSchemaError(ClientError):

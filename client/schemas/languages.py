@@ -22,7 +22,7 @@ _KEYWORDS: Final = {
 
 
 def language_of(text: str) -> str | None:
-    """Returns AVRO, JSON or PROTOBUF; None for a text that several have, such as `{"type": "string"}`, or none."""
+    """Returns AVRO, JSON or PROTOBUF; None if the text fits none, or several as `{"type": "string"}` does."""
     bare = without_comments(text)
     if _OF_PROTOBUF.match(bare):
         return PROTOBUF

@@ -1,6 +1,7 @@
 """The calls of a Schema Registry. Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
 
-Each call raises RegistryDown or RegistryRefused. Only schemas by id are cached, because only ids never change.
+Each call raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because only ids
+never change.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ TIMEOUT_S: Final = 30.0
 NAMED_REFERRERS_MAX: Final = 5
 _REFERRED: Final = re.compile(r"keytype=SCHEMA,subject=(.+),version=([0-9]+)\}")
 CACHED_CHARACTERS: Final = 1 << 20
-"""The cache holds schemas with so much text in all. A parsed schema takes many times the room of its text."""
+"""The total text length of cached schemas. A parsed schema takes many times more memory than its text."""
 LEAST_WEIGHT: Final = 1000
 REFERENCES_MAX: Final = 1000
-"""A schema may refer to so many others, directly or not."""
+"""The most schemas that one may refer to, directly or indirectly."""
 DEPTH_MAX: Final = 100
 
 
@@ -44,7 +45,7 @@ class Reference(msgspec.Struct, frozen=True):
 
 
 class Definition(msgspec.Struct, frozen=True, rename="camel"):
-    """A schema as a registry takes it and gives it."""
+    """A schema as the registry's API represents it."""
 
     schema: str
     schema_type: str = AVRO
@@ -84,7 +85,7 @@ class _Config(msgspec.Struct, rename="camel"):
 
 class Registry:
     def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
-        """`url` may be several addresses between commas. Raises ClientError for a bad one."""
+        """`url` may be a comma-separated list. Raises ClientError for an invalid URL."""
         self._transport = Transport(url, access, timeout_s)
         self._schemas: Cache[int, Schema] = Cache(CACHED_CHARACTERS)
 
@@ -106,7 +107,7 @@ class Registry:
         return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}")
 
     def schema(self, schema_id: int) -> Schema:
-        """Returns the parsed schema of an id. Raises UnusableSchema, too."""
+        """Returns the parsed schema of an id. Raises UnusableSchemaError, too."""
         schema = self._schemas.get(schema_id)
         if schema is None:
             resolving = _ReferenceResolver(self)
@@ -119,7 +120,7 @@ class Registry:
         return self._schemas.get(schema_id)
 
     def parsed(self, definition: Definition, *, is_new: bool = False) -> Schema:
-        """Parses a schema, and fetches its references for that. Raises UnusableSchema, too.
+        """Parses a schema, and fetches its references for that. Raises UnusableSchemaError, too.
 
         A schema that `is_new` must not have the faults that older registries accepted."""
         return _ReferenceResolver(self).parsed(definition, is_new=is_new)

@@ -1,12 +1,12 @@
-"""Keys and values in Confluent's wire format, to JSON and back. Several threads may share a `Serde`.
+"""Converts keys and values between Confluent's wire format and JSON. A `Serde` is thread-safe.
 
-`decode` is for readers that do not know whether a record has a schema. It never fails, and it asks rarely:
+`decode` is for callers that do not know whether a record has a schema. It never fails, and limits its requests:
 
-    a registry that is down or refuses    is left alone for PAUSE_S
-    an id that it does not know           is not asked for again for PAUSE_S
-    a source with many unknown ids        is asked about once a second; numbers and hashes look like that
+    a registry that is down or refuses    is not called for PAUSE_S
+    an unknown id                         is not requested again for PAUSE_S
+    a source with many unknown ids        gets one request per second; numbers and hashes look like ids
 
-`read` is for readers that were told to expect a schema. It raises the cause.
+`read` is for callers that expect a schema. It raises the cause.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""A source may name so many unknown ids at once. It regains one each MISS_S."""
+"""The burst of unknown ids that a source may have. It regains one every MISS_S."""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
 
@@ -81,9 +81,10 @@ class Serde:
         """For each source, the time at which it will have regained all its free misses."""
 
     def decode(self, data: bytes | None, source: Hashable = None) -> Decoded | None:
-        """Returns None if the data has no schema that can be had, or does not fit it.
+        """Returns None if the data's schema is unavailable, or the data does not match it.
 
-        `source` names data of one kind, such as the keys of a topic. So odd keys do not keep values from being read."""
+        `source` names one kind of data, such as a topic's keys, so that odd keys do not stop values from being decoded.
+        """
         schema_id = schema_id_in(data)
         schema = None if schema_id is None else self._schema(schema_id, source)
         if data is None or schema_id is None or schema is None:
@@ -94,14 +95,15 @@ class Serde:
             return None
 
     def read(self, data: bytes) -> Decoded:
-        """Raises Misfit, or the errors of the registry."""
+        """Raises SerializationError, or the errors of the registry."""
         schema_id = schema_id_in(data)
         if schema_id is None:
             raise SerializationError("it does not begin with a zero byte and a schema's id")
         return self._decoded(data, schema_id, self.registry.schema(schema_id))
 
     def encode(self, value: Any, schema_id: int, message: str | None = None) -> bytes:
-        """`message` names one of Protobuf's; else it is the first. Raises Misfit, or the errors of the registry."""
+        """`message` names a Protobuf message; the default is the first. Raises SerializationError or a registry
+        error."""
         from schemas import InvalidValueError
 
         try:
@@ -110,7 +112,7 @@ class Serde:
             raise SerializationError(str(error)) from None
 
     def encode_json(self, text: bytes, schema_id: int, message: str | None = None) -> bytes:
-        """Does the same with the text of a value. Avro's decimals keep all their digits."""
+        """Like `encode`, for JSON text. Avro decimals keep all their digits."""
         is_avro = self.registry.schema(schema_id).schema_type == "AVRO"
         return self.encode(value_of(text, is_exact=is_avro), schema_id, message)
 
@@ -150,7 +152,7 @@ class Serde:
 
 
 def value_of(text: bytes, *, is_exact: bool = False) -> Any:
-    """Reads JSON. With `is_exact`, fractions are Decimal. Raises NotJson."""
+    """Reads JSON. With `is_exact`, fractions are Decimal. Raises InvalidJsonError."""
     try:
         return (_EXACT if is_exact else _PLAIN).decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError, ArithmeticError) as error:

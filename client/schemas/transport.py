@@ -1,6 +1,6 @@
-"""JSON over HTTP to one of a registry's addresses, on connections that stay open. Several threads may share it.
+"""JSON over HTTP to one of a registry's URLs, on persistent connections. Thread-safe.
 
-Redirections are not followed, so a login goes to the named addresses alone.
+Redirects are not followed, so credentials go only to the configured URLs.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 ANSWER_BYTES_MAX: Final = 64 << 20
 IDLE_MAX: Final = 4
-"""So many open connections wait for the next request."""
+"""The most idle connections to keep."""
 
 
 class Endpoint(NamedTuple):
@@ -37,7 +37,7 @@ class Endpoint(NamedTuple):
 
 
 def endpoints_of(urls: str) -> list[Endpoint]:
-    """Reads addresses between commas. Raises ClientError."""
+    """Parses comma-separated URLs. Raises ClientError."""
     endpoints = [_endpoint(url.strip()) for url in urls.split(",") if url.strip()]
     if not endpoints:
         raise ClientError("The address of the Schema Registry is empty: write it as http://HOST:PORT")
@@ -73,7 +73,7 @@ class Transport:
         return self._endpoints[0].shown
 
     def ask(self, method: str, path: str, body: object = None) -> Any:
-        """Returns the JSON of the answer. Raises RegistryDown or RegistryRefused."""
+        """Returns the JSON of the response. Raises RegistryUnavailableError or RegistryRefusedError."""
         data = None if body is None else json.dumps(body).encode()
         failures = []
         for endpoint in self._endpoints:
@@ -145,7 +145,7 @@ class Transport:
 
 
 def _parsed(status: int, data: bytes) -> Any:
-    """Raises RegistryRefused for an error of a registry, and OSError for the answer of another program."""
+    """Raises RegistryRefusedError for a registry's error, and OSError for another program's response."""
     try:
         response = json.loads(data)
     except (ValueError, RecursionError):

@@ -1,6 +1,6 @@
-"""`barnabas console`: pages with topics, records, groups and nodes of a cluster.
+"""`barnabas console`: web pages for a cluster's topics, records, groups and nodes.
 
-`entrance.py` gives a request the `Site` of its visitor. `views/` gathers the values of each page, `changes/` serves the
-forms, and `records/` reads and searches topics. `templates/` and `static/` have the looks.
-Pages work as they come from the server; `static/console.js` keeps them up to date.
+`login.py` gives each request its `UserContext`. `views/` gathers the values of each page, `changes/` handles the forms,
+and `records/` reads and searches topics. `templates/` and `static/` hold the HTML, CSS and scripts. Pages are rendered
+on the server; `static/console.js` refreshes them.
 """

@@ -1,4 +1,4 @@
-"""The two ways to log in: with the console's own password, and as a user of the cluster."""
+"""The console's two kinds of authentication: its own password, and the cluster's users."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gateway.console.user_context import UserContext
 from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
 CONTEXTS_MAX: Final = 100
-"""So many logins keep their looks and findings. Others get theirs anew when they return."""
+"""The most logins that keep their poller and findings. Others get new ones when they return."""
 
 
 class Authenticator(Protocol):
@@ -22,11 +22,11 @@ class Authenticator(Protocol):
         """Returns the fields of the form: some of user, password and bearer. Raises ClientError."""
 
     def user_context(self, credentials: Credentials) -> UserContext:
-        """Is asked at each request. Raises LoginRefused, or another ClientError if the cluster cannot be asked."""
+        """Called for each request. Raises LoginRefusedError, or another ClientError if the cluster is unavailable."""
 
 
 class PasswordAuthenticator:
-    """All visitors who know the password use the console's own login."""
+    """Everyone who knows the password shares the console's own Kafka login."""
 
     def __init__(self, password: str, user_context: UserContext) -> None:
         self._digest = _digest(password)
@@ -42,14 +42,14 @@ class PasswordAuthenticator:
 
 
 class SaslAuthenticator:
-    """Each login has a site of its own, and the cluster's ACLs decide what gets into it."""
+    """Each login has its own user context, whose contents the cluster's ACLs decide."""
 
     def __init__(self, logins: Logins, new_context: Callable[[AuthenticatedUser, Credentials], UserContext]) -> None:
         self._logins = logins
         self._new_context = new_context
         self._lock = threading.Lock()
         self._contexts: OrderedDict[Credentials, UserContext] = OrderedDict()
-        """By the whole credentials, because one name may stand for two principals: a user's, and a token's."""
+        """Keyed by the whole credentials, because a user and a token may have the same name."""
 
     def fields(self) -> Collection[str]:
         offered = self._logins.mechanisms()

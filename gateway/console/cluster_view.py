@@ -1,4 +1,4 @@
-"""The cluster at a moment, as one visitor may see it. Pure."""
+"""A snapshot of the cluster as one user may see it. Pure."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ class TopicRow(NamedTuple):
     replicas: int
     records: int | None
     size: int | None
-    """Records and size are None where no broker shows them to this visitor."""
+    """Records and size are None if no broker reports them to this user."""
     records_per_s: float
     trouble: str
-    """The fault of its partitions in a few words, if they have one."""
+    """A short description of its partitions' problem, if any."""
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,7 @@ class ClusterView:
         )
 
     def records_in(self, partition: TopicPartition) -> int | None:
-        """Returns how many offsets a partition holds; None where its leader does not answer."""
+        """Returns the number of offsets in a partition; None if its leader does not respond."""
         end, start = self.look.ends.get(partition), self.starts.get(partition)
         return None if end is None or start is None else max(0, end - start)
 

@@ -1,4 +1,4 @@
-"""Downloads. None of them is shown in the browser, where a record could be a page."""
+"""Downloads. They are always attachments, because a browser could render a record as a page."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from gateway.console.views.records import all_of, partition_of, record_at, searc
 
 
 def all_records(request: Request) -> Response:
-    """Returns all records that the page of this address would come to."""
+    """Returns all records that the records page with this query would list."""
     is_csv = request.query_params.get("as") == "csv"
 
     def pieces() -> Generator[bytes, None, None]:
@@ -25,7 +25,7 @@ def all_records(request: Request) -> Response:
             yield from download.lines(context.client, name, all_of(context), search, write)
 
     rest = pieces()
-    first = next(rest, b"")  # A refusal comes now, while it can still be a page.
+    first = next(rest, b"")  # An error surfaces now, while it can still be shown as a page.
     return StreamingResponse(
         _streamed(download.HEADING + first if is_csv else first, rest),
         media_type="text/csv" if is_csv else "application/jsonl",
@@ -34,7 +34,7 @@ def all_records(request: Request) -> Response:
 
 
 async def _streamed(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIterator[bytes]:
-    """Stops reading as soon as the visitor has gone, even while a search finds nothing."""
+    """Stops reading as soon as the browser disconnects, even while a search finds nothing."""
     piece: bytes | None = first
     try:
         while piece is not None:
@@ -60,5 +60,5 @@ def part_of_record(request: Request) -> Response:
 
 
 def _saved_as(name: str) -> dict[str, str]:
-    """The name is made of that of a topic, which has no character that a header would have to escape."""
+    """The name comes from a topic name, which needs no escaping in a header."""
     return {"content-disposition": f'attachment; filename="{name}"'}

@@ -1,4 +1,4 @@
-"""Gives each request its site: at once, or after its visitor has logged in."""
+"""Gives each request its user context, after a login if one is required."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LOG_IN: Final = "/login"
 LOG_OUT: Final = "/logout"
 COOKIE: Final = "barnabas-console-session"
 FORM_BYTES_MAX: Final = 128 << 10
-"""Anybody can send this form, and it needs no more for a token."""
+"""The login form is unauthenticated, and this is enough for a token."""
 
 
 def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:
@@ -35,7 +35,7 @@ def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:
 
 
 class LoginMiddleware:
-    """Serves the login page, and leads every request without a session there."""
+    """Serves the login page, and redirects requests without a session to it."""
 
     def __init__(self, app: ASGIApp, authenticator: Authenticator, pages: Pages) -> None:
         self._app = app
@@ -77,7 +77,7 @@ class LoginMiddleware:
     async def _log_in(self, request: Request) -> Response:
         filled = Fields(await form_of(request, FORM_BYTES_MAX))
         bearer = filled["bearer"].strip()
-        # A guesser gains nothing by a name that the door does not look at.
+        # Varying a user name that the authenticator ignores must not evade the rate limit.
         has_name = not bearer and "user" in await run_in_threadpool(self._authenticator.fields)
         user = filled["user"].strip() if has_name else ""
         credentials = Token(bearer) if bearer else Password(user, filled["password"])

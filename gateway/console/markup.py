@@ -1,4 +1,4 @@
-"""From text that strangers chose to HTML in which it stays text. Pure."""
+"""Renders untrusted text as escaped HTML. Pure."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ _TOKEN: Final = re.compile(r'("(?:[^"\\]|\\.)*+"?)(\s*+:)?|(-?\d[\d.eE+-]*+|true
 
 
 def visible(text: object) -> str:
-    """Shows control characters as their escapes, and those that would turn the words around them."""
+    """Escapes control characters, including those that change the text direction."""
     return _OVERRIDES.sub(lambda found: f"\\u{ord(found[0]):04x}", escape(str(text)))
 
 
 def sentence(text: object) -> Markup:
-    """Sets the commands of a message, which stand between backticks, as code."""
+    """Renders the backticked commands of a message as code."""
     parts = visible(text).split("`")
     if len(parts) % 2 == 0:
         return as_html("`".join(parts))
@@ -30,7 +30,7 @@ def sentence(text: object) -> Markup:
 
 
 def coloured(text: str) -> Markup:
-    """Marks the names, strings and other values of JSON, or of its beginning. Other text stays as it is."""
+    """Highlights JSON, which may be truncated. Other text is unchanged."""
     if text[:1] not in ("{", "[") or len(text) > COLOURED_MAX:
         return as_html(text)
     pieces, at = [], 0

@@ -1,8 +1,7 @@
-"""What goes on in the cluster, looked at again and again as long as somebody has a page open.
+"""Polls the cluster in a thread while a page is open.
 
-Pages show the last look, so that none of them waits for the whole cluster, and all visitors with one login cause the
-work of one. A thread takes the looks. It ends when nobody has asked for a while, and the next question starts
-another.
+Pages show the last poll, so none waits for the whole cluster, and all users of one login share the work. The thread
+ends after a while without requests, and the next request starts another.
 """
 
 from __future__ import annotations
@@ -26,13 +25,13 @@ from gateway.console.history import Point, extended
 from protocol.ids import TopicPartition
 
 PAUSE_S: Final = 2.0
-"""Between two looks. It is longer where a look takes long."""
+"""The poll interval. It is longer if a poll takes longer."""
 FIRST_PAUSE_S: Final = 0.5
-"""The first rates come soon."""
+"""Shorter, so that the first rates appear soon."""
 WATCHED_S: Final = 20.0
-"""So long after the last question looks are taken."""
+"""How long polling continues after the last request."""
 FIRST_POLL_S: Final = 15.0
-"""For how long a page waits for the first look."""
+"""How long a page waits for the first poll."""
 FEW_PARTITIONS: Final = 500
 
 
@@ -46,10 +45,10 @@ class ClusterPoller:
         self._last_request_s = 0.0
         self._is_polling = False
         self._is_old = threading.Event()
-        """Set where the next look must not wait for its time."""
+        """Set to start the next poll at once."""
 
     def cluster(self) -> ClusterView:
-        """Returns the last look, and waits for the first. Raises ClientError where the cluster does not answer."""
+        """Returns the last poll's result, waiting for the first. Raises ClientError if the cluster does not respond."""
         with self._changed:
             self._last_request_s = time.monotonic()
             if not self._is_polling:
@@ -63,7 +62,7 @@ class ClusterPoller:
             return self._cluster
 
     def refresh(self) -> None:
-        """Has the next page show what has just been changed."""
+        """Discards the last poll, so that the next page shows a change."""
         with self._changed:
             if self._is_polling:
                 self._cluster = None
@@ -97,14 +96,14 @@ class ClusterPoller:
                     self._changed.notify_all()
             self._is_old.wait(max(pause_s, time.monotonic() - begun_s))
             pause_s = PAUSE_S
-            with self._changed:  # A question comes either before this, or to the next thread.
+            with self._changed:  # A request either arrives before this check, or starts the next thread.
                 if time.monotonic() - self._last_request_s > WATCHED_S:
                     self._is_polling, self._cluster, self._points = False, None, sampler.points
                     return
 
 
 class _Sampler:
-    """Takes the looks, and keeps what is only asked for now and then."""
+    """Performs the polls, and caches the data that is refreshed less often."""
 
     def __init__(self, client: Client, points: tuple[Point, ...]) -> None:
         self._client = client
@@ -118,7 +117,7 @@ class _Sampler:
     def take(self) -> ClusterView:
         look = self._watch.look()
         snapshot = self._watch.snapshot
-        # Sizes go with the metadata. Of a small cluster they cost little, and its users expect them to move.
+        # Sizes are refreshed with the metadata. In a small cluster they are cheap, and users expect them to move.
         if snapshot.topics is not self._topics or len(look.ends) <= FEW_PARTITIONS:
             self._fetch_log_sizes(snapshot, look)
         self._topics = snapshot.topics
@@ -126,7 +125,7 @@ class _Sampler:
         if self._before is not None:
             self.points = extended(self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None)
         self._before = look
-        # The watch goes on to change its snapshot.
+        # A copy, because the watch keeps changing its snapshot.
         kept = Snapshot(
             taken_ms=time.time_ns() // 1_000_000,
             cluster_id=snapshot.cluster_id,
@@ -145,7 +144,7 @@ class _Sampler:
                         each: given.offset for each, given in offsets_from(self._client, broker.id, wanted).items()
                     }
                 except ClientError:
-                    continue  # The next look tells that it is silent.
+                    continue  # The next poll reports the broker as unresponsive.
         self._starts = starts
         leaders = {
             TopicPartition(topic.name, each.number): each.leader

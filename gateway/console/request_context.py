@@ -1,4 +1,4 @@
-"""One request as views and changes see it."""
+"""The context of one request, for views and forms."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from gateway.console.user_context import user_context_of
 
 
 class Fields(dict[str, str]):
-    """The fields of an address or a form. Missing ones are empty."""
+    """The fields of a query string or a form. Missing ones are empty."""
 
     def __missing__(self, key: str) -> str:
         return ""
 
 
 class RequestContext(ExitStack):
-    """Borrows a client at its first use, and gives it back at the end of the `with` block."""
+    """Borrows a client on first use, and returns it at the end of the `with` block."""
 
     def __init__(self, request: Request, filled: Mapping[str, str] | None = None) -> None:
         super().__init__()
@@ -33,9 +33,9 @@ class RequestContext(ExitStack):
         assert user_context is not None
         self.user_context = user_context
         self.path = request.path_params
-        """The names in the path of the address, such as `topic`."""
+        """The path parameters, such as `topic`."""
         self.fields = Fields({**request.query_params, **(filled or {})})
-        """The query of the address, and the form that the visitor has `filled` in."""
+        """The query parameters and the submitted form fields."""
 
     @cached_property
     def client(self) -> Client:
@@ -54,10 +54,10 @@ class RequestContext(ExitStack):
 
     @cached_property
     def topic(self) -> Topic:
-        """The topic in the path. Raises ClientError if there is none, or if the visitor may not see it."""
+        """The topic in the path. Raises ClientError if it does not exist or the user may not see it."""
         name = self.path["topic"]
         if name not in self.cluster.topics and len(name) <= 249 and leaders(self.client, [name]):
-            self.user_context.poller.refresh()  # The topic is newer than the last look.
+            self.user_context.poller.refresh()  # The topic is newer than the last poll.
             self.cluster = self.user_context.poller.cluster()
         if name not in self.cluster.topics:
             raise unknown_name_error(name, self.cluster.topics, "topic")

@@ -1,4 +1,4 @@
-"""The cluster as one login sees it. Visitors with different logins share nothing of it."""
+"""The state of one login. Users with different logins share none of it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from gateway.console.poller import ClusterPoller
 from gateway.http.clients import ClientPool
 
 USER_CONTEXT: Final = "barnabas.user_context"
-"""The key under which a request has its site, once its visitor is let in."""
+"""The key of the user context in an authenticated request's scope."""
 
 
 class UserContext(NamedTuple):
@@ -22,17 +22,17 @@ class UserContext(NamedTuple):
     serde: Serde | None = None
     """None without a registry."""
     user: str = ""
-    """The visitor's name; empty where all visitors use the console's own login."""
+    """The user's name; empty if everyone shares the console's own login."""
 
 
 class ConsoleConfig(NamedTuple):
-    """The same for all visitors."""
+    """The same for all users."""
 
     bootstrap: str
     """The cluster's address, as the user gave it."""
     is_read_only: bool = False
     has_sessions: bool = False
-    """Whether visitors log in, and so can log out."""
+    """Whether users log in, and so can log out."""
     has_registry: bool = False
 
 

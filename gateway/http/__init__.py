@@ -1,1 +1,1 @@
-"""What all that the gateway serves has in common: the server, its limits, and the clients of the cluster."""
+"""Shared by all gateway services: the HTTP server, its limits, authentication and the client pool."""

@@ -1,7 +1,7 @@
-"""Lets in only visitors with a key, where the pages can do more than anybody could who reaches them.
+"""Requires an access key where the pages grant more than their callers could do anyway.
 
-That is so if the gateway logs in to the cluster with credentials of its own, or listens beyond this machine. The key is
-in the address that is printed at the start, and afterwards in a cookie.
+That is the case if the gateway has its own Kafka credentials, or listens beyond this machine. The key is in the URL
+that is printed at startup, and afterwards in a cookie.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ OPEN_PATHS: Final = ("/static/",)
 
 class AccessKeyMiddleware:
     def __init__(self, app: ASGIApp, key: str, refuse: Callable[[Request], Response]) -> None:
-        """`refuse` makes the page for visitors without the key."""
+        """`refuse` renders the page for requests without the key."""
         self._app = app
         self._key = key
         self._refuse = refuse
@@ -42,7 +42,8 @@ class AccessKeyMiddleware:
         await response(scope, receive, send)
 
     def _session(self) -> str:
-        """Returns the cookie's value. The key itself stays out of it, since other programs here get it, too."""
+        """Returns the cookie's value. It is not the key itself, because other programs on this host receive the cookie
+        too."""
         return sha256(f"session {self._key}".encode()).hexdigest()
 
 

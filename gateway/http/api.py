@@ -1,7 +1,7 @@
-"""APIs that speak JSON as Confluent's do: routes, bounded bodies, and errors as `{"error_code", "message"}`.
+"""A small framework for JSON APIs like Confluent's: routes, bounded bodies, and errors as `{"error_code", "message"}`.
 
-Routes match the raw path, because a name may hold `%2F`. Handlers run on the event loop, with no framework between
-them and the server. A handler that blocks calls `run_in_threadpool`. `visitors.py` finds the user of a request.
+Routes match the raw path, because a name may contain `%2F`. Handlers run on the event loop, directly on the ASGI
+server. A handler that blocks calls `run_in_threadpool`. `authentication.py` finds the user of a request.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 BODY_BYTES_MAX: Final = 8 << 20
 HELD_BYTES_MAX: Final = 32 << 20
-"""The bodies of all requests under way may have so many bytes together."""
+"""The limit on the bodies of all requests in progress together."""
 READING_S: Final = 30.0
 QUERY_FIELDS_MAX: Final = 1000
 
@@ -30,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 
 class ApiError(Exception):
-    """The answer to a request that fails. Confluent's codes begin with the HTTP status: 40401 is a kind of 404."""
+    """An error response. Confluent's codes begin with the HTTP status: 40401 is a kind of 404."""
 
     def __init__(self, code: int, message: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(message)
@@ -43,7 +43,7 @@ class Response(NamedTuple):
     status: int = 200
     body: bytes | AsyncIterator[bytes] = b""
     content_type: str | None = None
-    """None stands for the usual type of the API."""
+    """None means the API's default type."""
     headers: Mapping[str, str] = {}
 
 
@@ -59,7 +59,7 @@ def decoded(data: bytes, kind: type[T]) -> T:
     if not data.strip():
         raise ApiError(422, "The request needs a body of JSON, and has none")
     try:
-        if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):  # Windows PowerShell saves files so.
+        if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):  # Windows PowerShell saves files as UTF-16.
             data = data.decode("utf-16").encode()
         return msgspec.json.decode(data.removeprefix(BOM_UTF8), type=kind, strict=False)
     except msgspec.ValidationError as error:
@@ -79,7 +79,7 @@ class Request:
         self.path = _segments(scope["raw_path"])
         """The parts between the slashes, decoded."""
         self.names: dict[str, str] = {}
-        """The parts of the path that the route has in braces."""
+        """The path parameters, which the route has in braces."""
         self.held_bytes = 0
         self._api = api
         self._receive = receive
@@ -148,7 +148,7 @@ class Request:
         return decoded(await self.body(), kind)
 
     def hold(self, size: int) -> None:
-        """Counts the bytes of the body that the handler keeps now. Raises ApiError where they are too many."""
+        """Accounts for the body bytes that the handler now holds. Raises ApiError above the limit."""
         self._api.held_bytes += size - self.held_bytes
         self.held_bytes = size
         self._check_size(size)
@@ -193,14 +193,14 @@ Handler: TypeAlias = Callable[[Request], Awaitable[Any]]
 
 
 class Routes:
-    """A handler that finds another by method and path. A fixed part of a path wins over one in braces."""
+    """A router by method and path. A literal path segment wins over a parameter."""
 
     def __init__(self, table: Iterable[tuple[str, str, Handler]] = ()) -> None:
         """A row is like `("GET", "/subjects/{subject}/versions", handler)`."""
         self._below: dict[str, Routes] = {}
         self._any: Routes | None = None
         self._here: dict[str, tuple[Handler, list[tuple[int, str]]]] = {}
-        """For each method, the handler and the places of its names."""
+        """For each method, the handler and the positions of its path parameters."""
         for method, pattern, handler in table:
             self.add(method, pattern, handler)
 
@@ -239,7 +239,7 @@ class Routes:
 
 
 def error_of(error: ClientError) -> ApiError:
-    """Returns the answer to a failure of the cluster, with the codes of Confluent's REST proxy."""
+    """Maps a cluster error to a response, with the codes of Confluent's REST proxy."""
     if isinstance(error, RefusedError) and error.right is not None:
         return ApiError(40301, str(error))
     is_passing = isinstance(error, UnreachableError) or (isinstance(error, RefusedError) and error.is_passing)
@@ -247,7 +247,7 @@ def error_of(error: ClientError) -> ApiError:
 
 
 class Api:
-    """The application: it makes a Request for the handler, and sends the answer or the error."""
+    """The ASGI application: it builds a Request, calls the handler, and sends the response or the error."""
 
     def __init__(
         self,
@@ -257,7 +257,7 @@ class Api:
         body_bytes_max: int = BODY_BYTES_MAX,
         explain: Callable[[ClientError], ApiError] = error_of,
     ) -> None:
-        """`content_type` is that of errors, and of answers that name none."""
+        """`content_type` applies to errors, and to responses that set none."""
         self.body_bytes_max = body_bytes_max
         self.held_bytes = 0
         self._handler = handler

@@ -1,4 +1,4 @@
-"""From the header `Authorization` of an API's request, Basic or Bearer, to a user of the cluster."""
+"""Authenticates an API request's `Authorization` header, Basic or Bearer, as a Kafka user."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from gateway.http.api import ApiError, Request
 from gateway.http.logins import USERS_MAX, AuthenticatedUser, Credentials, Logins, Password, Token
 
 RECENT_S: Final = 1.0
-"""For so long a header stands for its visitor, so that a run of requests needs no thread for the login."""
+"""How long a header's result is cached, so that a burst of requests needs no thread for authentication."""
 _CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8"'}
 
 
 def credentials_of(header: str) -> Credentials:
-    """Raises LoginRefused."""
+    """Raises LoginRefusedError."""
     scheme, _, rest = header.strip().partition(" ")
     if scheme.lower() == "bearer":
         return Token(rest.strip())
@@ -33,13 +33,13 @@ def credentials_of(header: str) -> Credentials:
     try:
         text = data.decode()
     except UnicodeError:
-        text = data.decode("latin-1")  # Older clients of HTTP write this.
+        text = data.decode("latin-1")  # Older HTTP clients send Latin-1.
     user, _, password = text.partition(":")
     return Password(user, password)
 
 
 class HeaderAuthenticator:
-    """It serves one event loop."""
+    """For use on one event loop."""
 
     def __init__(self, logins: Logins, clock: Callable[[], float] = time.monotonic) -> None:
         self._logins = logins
@@ -48,7 +48,7 @@ class HeaderAuthenticator:
         self._until_s = 0.0
 
     async def of(self, request: Request) -> AuthenticatedUser:
-        """Raises ApiError (401) without a good login, and ClientError if the cluster cannot be asked."""
+        """Raises ApiError (401) without valid credentials, and ClientError if the cluster is unavailable."""
         header = request.header("authorization")
         key = sha256(header.encode()).digest()
         if self._clock() >= self._until_s or len(self._recent) >= USERS_MAX:

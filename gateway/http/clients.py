@@ -1,4 +1,4 @@
-"""Clients of the cluster, lent to one request at a time, because a `Client` serves one thread."""
+"""A pool of Kafka clients, each lent to one request at a time, because a `Client` is not thread-safe."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from client.client import Client
 from client.errors import ClientError
 
 CLIENTS_MAX: Final = 16
-"""So many requests ask the cluster at a time."""
+"""The most requests that use the cluster concurrently."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
 """An older client is replaced, because the cluster may have other brokers by now."""
@@ -24,13 +24,13 @@ class ClientPool:
         self._clock = clock
         self._free = threading.BoundedSemaphore(CLIENTS_MAX)
         self._idle: list[tuple[float, Client]] = []
-        """Clients that nobody has at this moment, and when each was made."""
+        """The idle clients with their creation times."""
         self._lock = threading.Lock()
         self._is_closed = False
 
     @contextmanager
     def lend(self) -> Iterator[Client]:
-        """Raises ClientError where too many others are at work."""
+        """Raises ClientError if the pool is exhausted."""
         if not self._free.acquire(timeout=WAIT_S):
             raise ClientError(f"{CLIENTS_MAX} other requests are at work, and none has ended: try again in a moment")
         try:

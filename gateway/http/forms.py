@@ -1,7 +1,7 @@
-"""Forms that change something: each carries a token that only pages of this server can know.
+"""CSRF protection: each form carries a token that only this server's pages can know.
 
-The token comes from the visitor's cookie, so nothing is kept here, and a page that was open while this process was
-restarted still works.
+The token is derived from a browser cookie, so nothing is stored here, and an open page survives a restart of this
+process.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ READING_S: Final = 30.0
 
 
 def browser_id_of(request: Request) -> str:
-    """Returns the visitor's cookie, or a new one, which `remember` has the browser keep."""
+    """Returns the browser's cookie, or a new one, which `remember` then sets."""
     known = request.cookies.get(COOKIE)
     if known is None:
         known = request.scope.setdefault("barnabas.browser_id", secrets.token_urlsafe())
@@ -39,7 +39,7 @@ def remember(request: Request, response: Response) -> None:
 
 
 def token_of(request: Request) -> str:
-    """Returns what the forms of this visitor have in the field TOKEN."""
+    """Returns the value of the TOKEN field in this browser's forms."""
     return sha256(f"form {browser_id_of(request)}".encode()).hexdigest()
 
 

@@ -1,15 +1,14 @@
-"""Lets in only requests that come from the visitor's own hand, and limits them. Pure but for the guards.
+"""Rejects cross-site requests, and limits request sizes. Pure except for the middleware classes.
 
-The pages can do what the visitor can do, and browsers send requests for any page that is open in them. So pages of
-other sites are kept out:
+The pages act with the user's permissions, and a browser sends requests for any page that is open in it. So other sites
+are kept out:
 
-    Host               must be an IP address, localhost or a name that this server was given. A stranger's name that
-                       points here (DNS rebinding) is refused.
-    Sec-Fetch-Site     other sites may link to pages, and load none of them
-    Origin             changes come from pages of this server alone; `forms.py` looks at their token as well
+    Host               must be an IP address, localhost or a configured name. Any other name that resolves to
+                       this server (DNS rebinding) is rejected.
+    Sec-Fetch-Site     other sites may link to pages, but not load them
+    Origin             changes must come from this server's pages; `forms.py` also checks their token
 
-Every answer tells the browser to load nothing from elsewhere, to run no script but the server's own, and to show these
-pages in no frame.
+Every response forbids the browser to load foreign resources, to run foreign scripts, and to frame these pages.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ def host_name(authority: str) -> str | None:
 
 
 def is_own(name: str, names: Collection[str]) -> bool:
-    """Tells whether a name can only be that of this server. An address cannot be made to point elsewhere."""
+    """Returns whether a host name can only mean this server. An IP address cannot be rebound."""
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True
     try:
@@ -84,7 +83,7 @@ def refusal_of(method: str, headers: Mapping[str, str], names: Collection[str]) 
 
 
 class Guard:
-    """Refuses what `refusal_of` names and what is too large, and adds headers to every answer."""
+    """Rejects requests that fail `refusal_of` or are too large, and adds security headers to every response."""
 
     def __init__(self, app: ASGIApp, names: Collection[str] = ()) -> None:
         self._app = app
@@ -113,7 +112,7 @@ class Guard:
 
 
 class ApiGuard:
-    """Keeps pages of other sites away from an API, which has no pages of its own. Programs pass."""
+    """Keeps other sites' pages away from an API. Requests from programs pass."""
 
     def __init__(self, app: ASGIApp, names: Collection[str] | None, origins: str = "") -> None:
         """With `names`, the Host must be this server's. `origins` are the sites that may use it, or `*`."""
@@ -145,7 +144,7 @@ class ApiGuard:
 
 
 def _declared_bytes(headers: Mapping[str, str]) -> int:
-    """Returns the size of a request. One that does not tell it may be of any."""
+    """Returns the declared body size. A request that declares none may be of any size."""
     if "transfer-encoding" in headers:
         return BODY_BYTES_MAX + 1
     return int(headers.get("content-length", "0"))  # h11 lets nothing else through.

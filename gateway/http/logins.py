@@ -1,7 +1,7 @@
-"""Logs visitors in to the cluster as Kafka users, so that the cluster's ACLs decide about their requests.
+"""Authenticates gateway users as Kafka users, so that the cluster's ACLs apply to their requests.
 
-The gateway checks no password itself: a login is good if a broker accepts it. An accepted login is remembered for
-a minute, so a changed password or an expired token ends it within that time. Refusals are never remembered.
+The gateway checks no password itself: a login is valid if a broker accepts it. Accepted logins are cached for a minute,
+so a changed password or an expired token takes effect within that time. Rejections are never cached.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshake
 from protocol.sasl import scram
 
 USERS_MAX: Final = 500
-"""So many logins are remembered. The one that was used least recently makes room, and logs in again when it returns."""
+"""The most cached logins. The least recently used one is evicted, and authenticates again when it returns."""
 GOOD_S: Final = 60.0
-"""For so long the cluster is not asked again about a login, or about its mechanisms."""
+"""How long a login, and the cluster's list of mechanisms, are cached."""
 LOGINS_MAX: Final = 8
-"""So many logins are tried at a time."""
+"""The most concurrent login attempts."""
 WAIT_S: Final = 10.0
 SECRET_CHARACTERS_MAX: Final = 32 << 10
 BEARER: Final = "OAUTHBEARER"
@@ -60,14 +60,14 @@ Credentials = Password | Token
 
 class AuthenticatedUser(NamedTuple):
     name: str
-    """The user's name, or the subject of the token. It is for people to read: the cluster knows the principal."""
+    """The user's name or the token's subject, for display only: the cluster determines the principal."""
     settings: Settings
-    """With the visitor's own login."""
+    """With the user's own credentials."""
     clients: ClientPool
 
 
 class _Login(NamedTuple):
-    """A `Login` that asks nobody else."""
+    """A `Login` that never blocks."""
 
     client: NewClient
     is_ready: bool = True
@@ -93,9 +93,10 @@ class Logins:
         self._mechanisms: tuple[float, Sequence[str]] | None = None
 
     def authenticate(self, credentials: Credentials) -> AuthenticatedUser:
-        """Returns the visitor with these credentials. It blocks while the cluster is asked.
+        """Returns the user with these credentials. Blocks while the cluster checks them.
 
-        Raises LoginRefused for wrong credentials, and another ClientError if the cluster cannot be asked."""
+        Raises LoginRefusedError for wrong credentials, and another ClientError if the cluster is unavailable.
+        """
         _check(credentials)
         key = hmac.digest(self._salt, msgspec.json.encode(credentials), "sha256")
         known = self._recall(key)
@@ -118,7 +119,7 @@ class Logins:
         known = self._mechanisms
         if known is None or known[0] <= self._clock():
             with Client(self._addresses, self._settings_with(None)) as client:
-                # A broker answers an unknown mechanism with those that it knows.
+                # A broker responds to an unknown mechanism with its enabled ones.
                 response = client.ask(SaslHandshakeRequest(mechanism=""), SaslHandshakeResponse)
             known = self._mechanisms = (self._clock() + GOOD_S, response.mechanisms)
         return known[1]

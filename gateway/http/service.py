@@ -1,4 +1,4 @@
-"""The joint between the gateway's process and the services in it."""
+"""The interface between the gateway process and its services."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ logger = logging.getLogger(__name__)
 
 class ServiceConfig(NamedTuple):
     addresses: Sequence[Address]
-    """Of the cluster."""
+    """The cluster's bootstrap addresses."""
     settings: Settings
-    """The service's own login. The logins of visitors use its protocol and its trust store."""
+    """The service's own client settings. Users' logins share their protocol and trust store."""
     url: str
     """Other processes reach the service here: `scheme://host:port`."""
     properties: Mapping[str, str]
@@ -39,7 +39,7 @@ class Service(NamedTuple):
 
 
 class LazyService:
-    """A service that is made at its first request, so that the others pay nothing for it."""
+    """A service that is created at its first request, so that an unused one costs nothing."""
 
     def __init__(self, make: Callable[[], Service]) -> None:
         """`make` raises ClientError if the settings of the service cannot be used."""

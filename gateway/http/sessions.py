@@ -1,6 +1,6 @@
-"""Remembers visitors who have logged in, and slows down those who guess passwords. Pure, and for one thread.
+"""Login sessions, and a rate limit against password guessing. Pure, and not thread-safe.
 
-A browser holds a random token alone. Sessions live in this process, so they end with it.
+A browser holds only a random token. Sessions live in this process, and end with it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 T = TypeVar("T")
 
 SESSIONS_MAX: Final = 1000
-"""Beyond so many, the session that was used least recently ends."""
+"""Above this, the least recently used session ends."""
 IDLE_S: Final = 2 * 3600.0
 LIFE_S: Final = 12 * 3600.0
 ATTEMPTS_MAX: Final = 10
@@ -44,7 +44,7 @@ class Sessions(Generic[T]):
 
     def find(self, token: str) -> T | None:
         now_s = self._clock()
-        # Sessions hold passwords, so old ones go even if nobody asks for them.
+        # Sessions hold passwords, so expired ones are removed eagerly.
         while self._sessions and now_s - next(iter(self._sessions.values())).used_s >= IDLE_S:
             self._sessions.popitem(last=False)
         session = self._sessions.pop(_key(token), None)
@@ -58,14 +58,14 @@ class Sessions(Generic[T]):
 
 
 class LoginRateLimiter:
-    """Counts logins that have not succeeded: each guesser has ATTEMPTS_MAX in ATTEMPTS_S."""
+    """Counts unsuccessful logins: each source gets ATTEMPTS_MAX per ATTEMPTS_S."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
     def allow(self, source: str) -> bool:
-        """Counts an attempt before it is checked, so that many at once gain nothing."""
+        """Counts an attempt before it is checked, so that concurrent attempts gain nothing."""
         now_s = self._clock()
         while self._counts and now_s - next(iter(self._counts.values()))[0] >= ATTEMPTS_S:
             self._counts.popitem(last=False)

@@ -1,7 +1,7 @@
-"""The Schema Registry, with the API and the topic of Confluent's.
+"""The Schema Registry, compatible with Confluent's API and topic.
 
-state/      pure: records of `_schemas` in, answers and new records out
-cluster/    the topic, the election, the leader's address, and the rights of visitors
-calls/      the routes of the API, and the form of requests and answers
-serving.py  puts them together
+state/      pure: records of `_schemas` in, responses and new records out
+cluster/    the topic, leader election, forwarding and authorization
+calls/      the routes, and the format of requests and responses
+serving.py  assembles them
 """

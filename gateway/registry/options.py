@@ -40,7 +40,7 @@ class Options(NamedTuple):
     heartbeat_interval_ms: int = 1000
     rebalance_timeout_ms: int = 30_000
     timeout_ms: int = 20_000
-    """A request waits so long for the topic and for a leader. That outlasts the session of a leader that was killed."""
+    """How long a request waits for the topic and a leader. It outlasts the session of a killed leader."""
     level: str = "BACKWARD"
     validates_new_schemas: bool = True
     validates_fields: bool = False

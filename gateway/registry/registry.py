@@ -1,4 +1,4 @@
-"""One registry at work. It runs each call on the event loop, on a thread, in the writer, or at the leader."""
+"""A running registry. It executes each call on the event loop, on a thread, in the writer, or at the leader."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ from gateway.registry.state.records import Config, Outcome
 from gateway.registry.state.state import State
 
 WAITING_MAX: Final = 2000
-"""So many requests may wait for a thread, the topic or a leader."""
+"""The most requests that may wait for a thread, the topic or a leader."""
 FORWARDERS: Final = 4
 REQUEST_S: Final = 5.0
-"""A broker has so long for one answer."""
+"""The timeout of one request to a broker."""
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
@@ -211,7 +211,8 @@ class Registry:
 
 
 def _may_pass(problem: ClientError | None) -> bool:
-    """Tells whether it is worth waiting. A missing right, a wrong login or an unfit topic need a person."""
+    """Returns whether the error is retriable. A missing ACL, wrong credentials or an unsuitable topic need an
+    operator."""
     return (
         problem is None
         or isinstance(problem, UnreachableError)
@@ -220,7 +221,7 @@ def _may_pass(problem: ClientError | None) -> bool:
 
 
 def _is_once_only(request: Request) -> bool:
-    """Tells whether a repetition could delete a second version."""
+    """Returns whether a retry could delete a second version."""
     return request.method == "DELETE" and not request.names.get("version", "1").isdecimal()
 
 

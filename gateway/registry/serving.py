@@ -1,4 +1,4 @@
-"""From a cluster to the application of its registry."""
+"""Builds the registry's ASGI application."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def registry_of(config: ServiceConfig) -> Service:
 
 
 class _RegistryApp:
-    """Finds the route of a request, and lets it in if its visitor has the right."""
+    """Routes and authorizes requests."""
 
     def __init__(self, config: ServiceConfig) -> None:
         self._options = options_of(config.properties)

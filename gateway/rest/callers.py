@@ -30,16 +30,16 @@ from protocol.message import EncodeError
 T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
-"""So many logins keep their producers and cached schemas. Others start again at their next request."""
+"""The most logins that keep their producers and cached schemas. Others start over at their next request."""
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
-"""The name of all visitors whose token names no subject."""
+"""The name of every user whose token has no subject."""
 
 
 class _Kept(NamedTuple):
     producers: deque[Producer]
-    """The idle ones. There are no more than the clients that a visitor can borrow at once."""
+    """The idle producers: at most as many as the clients that a user can borrow at once."""
     subjects: Subjects | None
 
 

@@ -1,4 +1,4 @@
-"""Confluent's error codes, and which of them answers a failure of the cluster or of the registry."""
+"""Confluent's error codes, and the mapping of cluster and registry errors to them."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ _OF_CLUSTER: Final[dict[int, int]] = {
 
 
 def to_api_error(error: ClientError) -> ApiError:
-    """Returns the answer in version 2."""
+    """Returns the error response of version 2."""
     if isinstance(error, RegistryRefusedError):
         code = _OF_REGISTRY.get(error.status, INVALID_SCHEMA if error.status < 500 else KAFKA_RETRIABLE_ERROR)
         return ApiError(code, f"The Schema Registry refuses: {error}")

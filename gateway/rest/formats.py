@@ -47,7 +47,7 @@ def takes_json(accept: str) -> bool:
 
 
 def from_base64(data: msgspec.Raw) -> bytes:
-    """Line breaks are allowed, because the command `base64` writes them. Raises Misfit."""
+    """Line breaks are allowed, because the command `base64` writes them. Raises SerializationError."""
     text = value_of(bytes(data))
     if not isinstance(text, str):
         raise SerializationError("it must be a string in base64")
@@ -58,7 +58,7 @@ def from_base64(data: msgspec.Raw) -> bytes:
 
 
 def compact(data: bytes | msgspec.Raw) -> bytes:
-    """Returns JSON without blanks, and with its numbers as they are written. Raises Misfit."""
+    """Returns JSON without whitespace, keeping numbers as written. Raises SerializationError."""
     try:
         return msgspec.json.format(bytes(data).decode(), indent=-1).encode()
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

@@ -25,11 +25,11 @@ from gateway.rest.settings import ProxySettings
 T = TypeVar("T")
 
 JOBS_MAX: Final = 100
-"""So many requests may wait for one consumer."""
+"""The most requests that may wait for one consumer."""
 JOB_S: Final = 60.0
-"""A request waits so long for its consumer. A rebalance may wait 45 s for a member that has died."""
+"""How long a request waits for its consumer. A rebalance may wait 45 s for a dead member."""
 JOINING_S: Final = 5.0
-"""Beyond its timeout a request waits so long for a consumer that joins its group. Kafka delays a new group by 3 s."""
+"""How long a request waits beyond its timeout while the consumer joins. Kafka delays a new group by 3 s."""
 CLOSE_S: Final = 3.0
 
 logger = logging.getLogger(__name__)
@@ -42,7 +42,7 @@ class InstanceKey(NamedTuple):
 
 
 class PollSettings(NamedTuple):
-    """How an instance answers requests for records."""
+    """How an instance serves requests for records."""
 
     format: str
     timeout_ms: int
@@ -180,7 +180,7 @@ class Instances:
         remedy = "delete one, or raise consumer.instances.max"
         if len(self._alive) >= limit:
             raise ApiError(TOO_MANY, f"The proxy has its limit of {limit} consumers: {remedy}")
-        # One user must not take all places.
+        # One user must not take all slots.
         if owner and 2 * sum(name.owner == owner for name, _ in self._alive.values()) >= limit:
             raise ApiError(TOO_MANY, f"A user can have half of the proxy's {limit} consumers: {remedy}")
 

@@ -15,7 +15,7 @@ from gateway.http.api import ApiError
 from gateway.rest.errors import BAD_REQUEST, NOT_FOUND, SERIALIZATION_FAILED
 
 CACHED_S: Final = 60.0
-"""For so long the registry is not asked again about a choice. It is always asked for the latest version."""
+"""How long a resolved schema is cached. The latest version is never cached."""
 CACHED_CHARACTERS: Final = 1 << 20
 LEAST_WEIGHT: Final = 1000
 TOPIC_NAME: Final = "TOPIC_NAME"
@@ -61,7 +61,7 @@ class Subjects:
         return chosen
 
     def value_of(self, data: bytes) -> Any:
-        """Returns the JSON of a key or a value. Raises Misfit, or the errors of a registry that cannot be asked."""
+        """Returns the JSON of a key or a value. Raises SerializationError, or an unavailable registry's error."""
         try:
             return self.serde.read(data).value
         except RegistryRefusedError as error:

@@ -1,4 +1,5 @@
-"""Whether a reader's schema resolves a writer's: the verdicts and paths of Java's `SchemaCompatibility`."""
+"""Checks whether a reader schema can resolve a writer schema, with the results and paths of Java's
+`SchemaCompatibility`."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from schemas.errors import shown
 from schemas.limits import MAX_INCOMPATIBILITIES, Walk, comparison_budget, finish
 from schemas.schema import Incompatibility, Sides
 
-# The writer's types that a reader's type takes beside its own.
+# The writer types that each reader type accepts besides its own.
 _PROMOTIONS = {
     "long": ("int",),
     "float": ("int", "long"),
@@ -37,7 +38,7 @@ _INFO_CHARACTERS = 2_000
 
 
 class _Location(NamedTuple):
-    """A path as a chain, so that a step costs the same at any depth; and the innermost field on it."""
+    """A path as a linked list, so that a step costs the same at any depth, with its innermost field."""
 
     parent: _Location | None = None
     step: str = ""
@@ -92,7 +93,7 @@ class _Comparison:
         if not (reader.name and writer.name):
             return (yield from self._unnamed(reader, writer, place))[:MAX_INCOMPATIBILITIES]
         if (reader, writer) not in self._results:
-            # A pair that meets itself again is compatible, unless another part of it is not.
+            # A recursive pair is compatible unless another of its parts is not.
             self._results[reader, writer] = []
             self._results[reader, writer] = (yield from self._named(reader, writer, place))[:MAX_INCOMPATIBILITIES]
         return self._results[reader, writer]

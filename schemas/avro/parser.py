@@ -20,7 +20,7 @@ _MAX_DEFAULT_STEPS = 500_000
 
 
 class Parser:
-    """`where` is always the subject of a refusal: "The schema", or "The field 'a' of 'R'"."""
+    """`where` is the subject of an error message: "The schema", or "The field 'a' of 'R'"."""
 
     def __init__(self, referenced: Mapping[str, Type], stored: bool) -> None:
         self._referenced = referenced
@@ -197,7 +197,7 @@ class Parser:
 
 
 class _Where:
-    """Becomes a text only for a refusal."""
+    """Formatted only when an error is raised."""
 
     __slots__ = ("_field", "_owner")
 

@@ -14,7 +14,7 @@ _KINDS = PRIMITIVES | {"record", "enum", "array", "map", "union", "fixed"}
 
 
 def print_schema(root: Type, known: Iterable[str] = (), normalize: bool = False) -> str:
-    """`known` has the names that the print uses without defining them."""
+    """`known` has the names that the output uses without defining them."""
     return dump(_Printer(set(known), normalize).type(root, "", 1))
 
 

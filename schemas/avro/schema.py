@@ -28,7 +28,8 @@ class AvroSchema(Schema):
         parser = Parser(referenced, stored)
         self._root = parser.parse(json_text.load(json_text.without_comments(text), json_text.java_double))
         self._defined = parser.defined
-        # As in Confluent's registry, the print names the outermost type of a reference, and repeats its inner types.
+        # As in Confluent's registry, the canonical form names the outermost type of a reference, and repeats its inner
+        # types.
         self._known = [other._root.name for other in others if other._root.name]
         self.imports = tuple(parser.imports)
         self.name = self._root.name or None

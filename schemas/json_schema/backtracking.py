@@ -1,7 +1,7 @@
 """Estimates the memory of a match from its pattern, because `regex` can limit only its time.
 
-`regex` keeps a point to come back to for each group, alternative and repetition that it passes. Only a repeated group
-makes their number grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three for each character.
+`regex` keeps a backtracking point for each group, alternative and repetition that it passes. Only a repeated group
+makes their number grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three per character.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 # A point takes up to about 100 bytes.
 MAX_POINTS = 600_000
-# A look-around may go through the rest of the text at each character. So many points leave that only short texts.
+# A look-around may scan the rest of the text at each character. This many points allows that only for short texts.
 _LOOPING_LOOKAROUND_POINTS = 1_000
 
 _LOOKAROUNDS = ("(?=", "(?!", "(?<=", "(?<!")
@@ -24,7 +24,7 @@ _LIKE_GROUPS = re.compile(r"\\[1-9gLRX]")
 
 class _Part(NamedTuple):
     points: int = 0
-    # It takes at least so many characters.
+    # The minimum number of characters that it matches.
     width: int = 0
     # The points that its repetitions keep for each character.
     rate: float = 0

@@ -62,7 +62,7 @@ class _Comparison:
         self._assumed: set[tuple[Shape, Shape]] = set()
 
     def run(self, reader: Node, writer: Node) -> list[Fault]:
-        """A pair that meets itself is assumed to be compatible. If that proves wrong, the next round knows better."""
+        """A recursive pair is assumed to be compatible. If that proves wrong, the next round corrects it."""
         while True:
             faults = finish(self._compare(reader, writer))
             if faults or not any(self._results[pair] for pair in self._assumed):

@@ -40,7 +40,7 @@ _MISSING: Any = object()
 
 @dataclass(eq=False, slots=True, repr=False)
 class Node:
-    """A subschema. Its keywords have the forms of draft 2020-12, whichever draft its text has."""
+    """A subschema, with its keywords converted to draft 2020-12."""
 
     source: Any
     resource: Resource
@@ -133,7 +133,7 @@ class Linker:
         return Graph(root, tuple(self._imports), self._dynamic)
 
     def _refuse(self, path: _Path, cause: str) -> None:
-        """A stored schema is used without the part that is refused."""
+        """In a stored schema, the invalid part is ignored instead."""
         if not self._stored:
             raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")
 

@@ -1,4 +1,4 @@
-"""Regular expressions of strangers: their size is bounded before they are compiled, their time and memory in a match.
+"""Untrusted regular expressions: their size is bounded before they are compiled, their time and memory in a match.
 
 The console searches with RE2, which needs neither bound. But RE2 has no look-around, which schemas use for rules such
 as `^(?!test-)` and `(?=.*[0-9])`, and it has no wheel for Alpine. So schemas have `regex`.
@@ -85,7 +85,7 @@ def _translated(tokens: list[re.Match[str]], budget: Budget) -> str:
 
 
 class Matcher:
-    """Shares the processor time among the matches of one task."""
+    """Shares one CPU time budget among the matches of a task."""
 
     def __init__(self) -> None:
         self._seconds_left = MAX_MATCH_SECONDS

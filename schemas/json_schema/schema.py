@@ -54,7 +54,7 @@ class JsonSchema(Schema):
         return data
 
     def _decode(self, data: bytes, avro_json: bool) -> Any:
-        """As Confluent's deserializers by default, it does not validate: a record that is there can be read."""
+        """Like Confluent's deserializers by default, it does not validate, so every stored record can be read."""
         try:
             text = data.decode("utf-8-sig")
             json_text.check_nesting(text, "value", _MAX_CONTAINERS)

@@ -41,7 +41,7 @@ _BOUNDS = {
 
 
 def validate(graph: Graph, value: Any) -> None:
-    """Raises Misfit."""
+    """Raises MismatchError."""
     _Validation(graph).check(graph.root, value, None)
 
 
@@ -186,7 +186,7 @@ class _Validation:
             raise MismatchError("fits several branches of 'oneOf'", value)
 
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
-        """Counts the branches that fit. If none does, the misfit that came farthest is the most useful."""
+        """Counts the matching branches. If none matches, the deepest mismatch is the most useful."""
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)
         for schema in schemas:

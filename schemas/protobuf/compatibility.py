@@ -79,7 +79,7 @@ class _Comparison:
         if reader is writer or not (isinstance(reader.element, Message) and isinstance(writer.element, Message)):
             return []
         if (reader, writer) not in self._results:
-            # A pair that meets itself again is compatible, unless another part of it is not.
+            # A recursive pair is compatible unless another of its parts is not.
             self._results[reader, writer] = []
             read, written = _by_number(reader.element), _by_number(writer.element)
             faults = list(self._merged_oneofs(reader, reader.element.oneofs, written))

@@ -18,7 +18,7 @@ from schemas.protobuf.names import Unit, VisibleNames
 from schemas.protobuf.parser import parse
 from schemas.protobuf.well_known import META_MESSAGES, META_NUMBER, META_OPTIONS, known
 
-# Confluent's registry leaves these out of its print.
+# Confluent's registry omits these from its canonical form.
 _UNPRINTED = {"lazy", "unverified_lazy", "weak", "message_set_wire_format", "deprecated_legacy_json_field_conflicts"}
 _NEVER = {"uninterpreted_option"}
 

@@ -1,4 +1,4 @@
-"""The tree of a .proto file. It keeps what a print needs: names as they are written, and the order of declarations."""
+"""The syntax tree of a .proto file. It keeps names as written and the order of declarations, for printing."""
 
 from __future__ import annotations
 

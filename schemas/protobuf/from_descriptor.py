@@ -1,4 +1,5 @@
-"""A FileDescriptorProto to the tree of its file. Maps stay messages and names stay full, as in Confluent's print."""
+"""Converts a FileDescriptorProto to a syntax tree. Maps stay messages and names stay qualified, as Confluent prints
+them."""
 
 from __future__ import annotations
 
@@ -110,7 +111,7 @@ def _text(text: str | bytes) -> str:
 
 
 def _name(name: str | bytes) -> str:
-    """A name goes into the print as it is, so it must be one word there."""
+    """A name is printed as it is, so it must be a single token."""
     if not _NAME.fullmatch(name := _text(name)):
         raise InvalidSchemaError(f"The descriptor has {shown(name)} in the place of a name.")
     return checked_name(name)

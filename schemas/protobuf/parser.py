@@ -1,4 +1,4 @@
-"""The text of a .proto file to its tree.
+"""Parses a .proto file into a syntax tree.
 
 No library does this for Python: `protobuf` has no parser, and protoc is a program that reads files.
 """

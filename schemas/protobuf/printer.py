@@ -1,9 +1,11 @@
-"""Prints a file with the layout of Confluent's registry, blank for blank: registries on one topic compare prints."""
+"""Prints a file exactly as Confluent's registry does, including whitespace: registries on one topic compare the
+text."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from decimal import ROUND_HALF_EVEN, Context, Decimal
 from typing import Literal
 
 from schemas.limits import check_size
@@ -22,8 +24,7 @@ from schemas.protobuf.elements import (
     Word,
     inside,
 )
-from schemas.protobuf.names import Unit
-from schemas.protobuf.normal_options import OptionNormalizer
+from schemas.protobuf.names import Unit, search_budget
 from schemas.protobuf.tokens import ESCAPES
 
 Style = Literal["plain", "normalized", "ignore_extensions"]
@@ -32,6 +33,10 @@ _ESCAPED = str.maketrans(
     {character: f"\\{letter}" for letter, character in ESCAPES.items()} | {c: f"\\{c}" for c in "\\'\""}
 )
 _WORD = re.compile(r"[\w.-]{1,100}(?:(?<=\d[eE])\+\d+)?", re.ASCII)
+_OCTAL = re.compile(r"-?0[0-7]+")
+_HEXADECIMAL = re.compile(r"-?0[xX][0-9a-fA-F]+")
+_DECIMAL = re.compile(r"-?\d+\.?\d*(?:[eE][-+]?\d{1,3})?")
+_CONTEXT = Context(prec=2_000, rounding=ROUND_HALF_EVEN)
 
 
 def print_file(unit: Unit, style: Style = "plain") -> str:
@@ -224,7 +229,7 @@ def _indented(text: str) -> str:
 
 
 def _joined(texts: Iterable[str]) -> str:
-    """Full names can make a print much longer than its text, so the size is checked while it grows."""
+    """Qualified names can make the output much longer than the input, so its size is checked as it grows."""
     pieces = []
     size = 0
     for text in texts:
@@ -232,3 +237,68 @@ def _joined(texts: Iterable[str]) -> str:
         check_size(size, "print of the schema")
         pieces.append(text)
     return "".join(pieces)
+
+
+class OptionNormalizer:
+    def __init__(self, unit: Unit) -> None:
+        self._unit = unit
+        self._budget = search_budget()
+
+    def normalized(self, options: list[Option], scope: str) -> list[Option]:
+        by_name: dict[str, list[Option]] = {}
+        for option in options:
+            declared = self._unit.extension(option.name, scope, self._budget) if option.is_custom else None
+            if declared is None or not isinstance(declared.element, Field):
+                by_name.setdefault(option.name, []).append(option)
+                continue
+            value = option.nested_value()
+            same = by_name.setdefault(declared.name, [])
+            if same and declared.element.label != "repeated":
+                home = declared.name.rpartition(".")[0]
+                value = self._merged(same.pop().value, value, declared.element, declared.unit, home)
+            same.append(Option(declared.name, value, is_custom=True))
+        ordered = [option for name in sorted(by_name) for option in by_name[name]]
+        return [option._replace(value=self._value(option.value, scope)) for option in ordered]
+
+    def _merged(self, first: Value, second: Value, field: Field | None, unit: Unit, scope: str) -> Value:
+        if field is None or field.label == "repeated" or field.key_type:
+            values = [each for value in (first, second) for each in (value if isinstance(value, list) else [value])]
+            distinct = {repr(each): each for each in values}
+            self._budget.spend(len(values) + sum(map(len, distinct)) // 32)
+            return list(distinct.values())
+        if not (isinstance(first, dict) and isinstance(second, dict)):
+            return second
+        owner = unit.type_of(field.type, scope)
+        fields: dict[str, Field] = {}
+        if owner and isinstance(owner.element, Message):
+            fields, unit, scope = {each.name: each for each, _ in owner.element.all_fields()}, owner.unit, owner.name
+        merged = first | second
+        self._budget.spend((len(merged) + len(fields)) // 4)
+        for key in first.keys() & second.keys():
+            merged[key] = self._merged(first[key], second[key], fields.get(key), unit, scope)
+        return merged
+
+    def _value(self, value: Value, scope: str, nested: bool = False) -> Value:
+        if isinstance(value, Word):
+            return Word(_normal_number(value.text))
+        if isinstance(value, list):
+            values = [self._value(each, scope, nested=True) for each in value]
+            return values[0] if nested and len(values) == 1 else values
+        if isinstance(value, str):
+            return value
+        entries = {}
+        for key, each in value.items():
+            declared = self._unit.extension(key[1:-1], scope, self._budget) if key.startswith("[") else None
+            if each != []:
+                entries[f"[{declared.name}]" if declared else key] = self._value(each, scope, nested=True)
+        return dict(sorted(entries.items()))
+
+
+def _normal_number(text: str) -> str:
+    """Decimal, without an exponent, and with three digits after the point at most: Java's `DecimalFormat`."""
+    if _OCTAL.fullmatch(text) or _HEXADECIMAL.fullmatch(text):
+        return str(int(text, 8 if _OCTAL.fullmatch(text) else 16))
+    if not _DECIMAL.fullmatch(text):
+        return text
+    digits = format(_CONTEXT.quantize(Decimal(text), Decimal("0.001")), "f").rstrip("0").rstrip(".")
+    return digits if len(digits) < 400 else text

@@ -91,5 +91,5 @@ def _file_of(text: str) -> File:
     except ValueError:
         raise InvalidSchemaError("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
     file = from_descriptor(data)
-    # The print is stored, so it must be a schema that means the same. A descriptor can have names such as `option`.
+    # The printed form is stored, so it must parse to the same schema. A descriptor can have names such as `option`.
     return parse(print_file(Unit(file, stored=True)))

@@ -1,4 +1,4 @@
-"""The tree of a file to a FileDescriptorProto."""
+"""Converts a syntax tree to a FileDescriptorProto."""
 
 from __future__ import annotations
 

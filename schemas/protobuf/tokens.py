@@ -1,4 +1,4 @@
-"""The words, strings and signs of a .proto file, one at a time, with their lines."""
+"""The tokenizer for .proto files, with line numbers."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ class Tokens:
         return checked_name(self.take())
 
     def name(self, what: str) -> str:
-        """A full name may have blanks and line ends beside its dots."""
+        """A qualified name may have whitespace around its dots."""
         name = self.word(what)
         while name.endswith(".") and self.kind == "word":
             name = checked_name(name + self.take())
@@ -88,7 +88,7 @@ class Tokens:
         return int(digits, 16 if "x" in digits else 10)
 
     def string(self, what: str) -> str:
-        """Strings in a row are one."""
+        """Adjacent string literals are concatenated."""
         if self.kind != "string":
             self.expected(what)
         pieces = []

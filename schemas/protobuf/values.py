@@ -1,4 +1,4 @@
-"""Protobuf's JSON mapping to message indexes and a message's bytes, and back."""
+"""Converts between Protobuf's JSON mapping and message indexes followed by the message's bytes."""
 
 from __future__ import annotations
 
@@ -157,6 +157,6 @@ def _count_json(descriptor: Any, value: Any, parts: PartCounter, messages: int, 
 
 
 def _cause(error: Exception) -> str:
-    """The library's words as the end of our sentence. They may repeat any part of the value."""
+    """The library's message, as the end of ours. It may repeat any part of the value."""
     text = str(error).partition("\n")[0].removeprefix("Couldn't build proto file into descriptor pool: ")
     return "".join(each if each.isprintable() else "?" for each in text[:_CAUSE_CHARACTERS]).rstrip(". ")

@@ -1,4 +1,4 @@
-"""Looks at the bytes of a message before the library does.
+"""Checks the size of an encoded message before the library decodes it.
 
 The library gives each inner message memory for all its fields, and an empty message takes two bytes. So a small value
 of a wide message can ask for gigabytes.
@@ -63,7 +63,7 @@ def read_varint(data: bytes | memoryview, position: int) -> tuple[int, int]:
 
 
 def count_parts(descriptor: Any, data: bytes, limit: int, subject: str) -> None:
-    """Raises OverLimit, or DecodeError."""
+    """Raises LimitExceededError, or DecodeError."""
     _count(descriptor, _fields(memoryview(data)), PartCounter(limit, subject), 1)
 
 

@@ -1,4 +1,4 @@
-"""What visitors change. Each change is a page that asks, and a function that does it when its form comes back.
+"""The console's forms. Each has a page, and a function that applies the change when the form is submitted.
 
-`table.py` names them, and `handling.py` serves them all alike.
+`table.py` lists them, and `change.py` serves them.
 """

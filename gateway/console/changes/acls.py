@@ -1,4 +1,4 @@
-"""ACLs: new ones in the words of `barnabas acl`, and those that are removed."""
+"""Forms that create ACLs, in the terms of `barnabas acl`, and delete them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One kind of change."""
+"""Serves a form: shows it, applies it when it is submitted, and shows it again with the error if that fails."""
 
 from __future__ import annotations
 
@@ -6,20 +6,29 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
+from starlette.concurrency import run_in_threadpool
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
 from client.errors import ClientError
+from gateway.console.pages import Pages, redirect_after_change
+from gateway.console.problems import text_of
 from gateway.console.request_context import RequestContext
+from gateway.http.forms import form_of
 
 SPREAD_S: Final = 3.0
 PAUSE_S: Final = 0.02
+REFUSED: Final = 400
 
 
 class FormAction(NamedTuple):
     path: str
     template: str
     ask: Callable[[RequestContext], Mapping[str, Any]]
-    """Returns the values of the page that asks, before anything is changed."""
+    """Returns the template values of the form."""
     do: Callable[[RequestContext], str]
-    """Makes the change, and returns the address of the page that shows it. Raises ClientError."""
+    """Applies the change, and returns the URL of the page that shows it. Raises ClientError."""
     done: str
     """A key of `pages.DONE`."""
 
@@ -29,10 +38,37 @@ def no_context(context: RequestContext) -> Mapping[str, Any]:
 
 
 def wait_until(is_shown: Callable[[], object]) -> None:
-    """Waits a short time for the brokers to learn of a change from the controller, so that the next page shows it."""
+    """Waits briefly for a change to reach the brokers, so that the next page shows it."""
     until_s = time.monotonic() + SPREAD_S
     try:
         while not is_shown() and time.monotonic() < until_s:
             time.sleep(PAUSE_S)
     except ClientError:
-        return  # The change is made, even if the visitor may not see it.
+        return  # The change was made, even if the user may not see it.
+
+
+def route_of(change: FormAction, pages: Pages) -> Route:
+    def ask(request: Request, filled: Mapping[str, str], problem: str = "") -> Response:
+        with RequestContext(request, filled) as context:
+            values = change.ask(context)
+        status = REFUSED if problem else 200
+        return pages.show(request, change.template, status, fields=context.fields, problem=problem, **values)
+
+    def do(request: Request, filled: Mapping[str, str]) -> Response:
+        context = RequestContext(request, filled)
+        try:
+            with context:
+                address = change.do(context)
+        except ClientError as error:
+            return ask(request, filled, text_of(error, context.user_context.user))
+        context.user_context.poller.refresh()
+        return redirect_after_change(address, change.done)
+
+    async def handle(request: Request) -> Response:
+        filled = await form_of(request) if request.method == "POST" else {}
+        # The `check` button re-renders the form, which is too large for a URL.
+        return await run_in_threadpool(
+            do if request.method == "POST" and "check" not in filled else ask, request, filled
+        )
+
+    return Route(change.path, handle, methods=["GET", "POST"])

@@ -1,4 +1,4 @@
-"""Schemas that are checked and then registered, levels of compatibility, and versions that are deleted."""
+"""Forms that check, register and delete schemas, and set compatibility levels."""
 
 from __future__ import annotations
 

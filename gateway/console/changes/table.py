@@ -1,4 +1,4 @@
-"""All changes that visitors can make."""
+"""The table of all forms."""
 
 from __future__ import annotations
 

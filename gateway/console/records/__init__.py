@@ -1,5 +1,5 @@
-"""Reading topics for a page: forwards, backwards and live, all or what a search finds, in short turns.
+"""Reads and searches topics for the records page: forwards, backwards or live, in short steps.
 
-`cursor.py` says where a reading is, so that nothing of it is kept here between two requests. `scanning.py` reads,
-`merging.py` puts partitions together, `searching.py` and `matchers.py` find records, and `shown.py` makes them text.
+`cursor.py` holds the read position, so the server keeps no state between requests. `scanning.py` fetches, `reading.py`
+merges partitions into a page, `searching.py` and `matchers.py` filter records, and `shown.py` formats them.
 """

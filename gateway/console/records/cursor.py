@@ -1,4 +1,4 @@
-"""Where a reading of a topic is. The page has it as a text and sends it back, so that the server keeps nothing."""
+"""The read position in a topic. The page holds it as text and sends it back, so the server keeps no state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from client.errors import ClientError
 
 STEP: Final = 100
-"""So many offsets of each partition are read at first. `reading.py` adapts it."""
+"""The initial number of offsets to read per partition. `reading.py` adapts it."""
 _FORM: Final = re.compile(r"([bfl])\.(\d{1,9})\.((?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?!$))?)*)", re.ASCII)
 
 
@@ -19,11 +19,11 @@ class Direction(Enum):
     """The newest records come first."""
     FORWARDS = "f"
     LIVE = "l"
-    """As forwards, and it never ends."""
+    """Forwards, without an end."""
 
 
 class Span(NamedTuple):
-    """What is left of a partition: from `at` to `limit`, which backwards is the smaller one."""
+    """The unread range of a partition: from `at` to `limit`, which is the smaller one when reading backwards."""
 
     at: int
     limit: int

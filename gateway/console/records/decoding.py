@@ -1,4 +1,4 @@
-"""Turns keys and values that name a schema into JSON. Only they make the console ask the registry."""
+"""Turns keys and values that name a schema into JSON. Only they make the console call the registry."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ class RecordDecoder:
         self._topic = topic
 
     def decoded(self, record: Record) -> Record:
-        """Changes the record, and returns it. Data stays as it is if its schema cannot be had or does not fit."""
+        """Decodes the record in place and returns it. Data is unchanged if its schema is unavailable or does not
+        match."""
         if record.key and not record.key[0]:
             record.key = self._json(record.key, "key")
         if record.value and not record.value[0]:

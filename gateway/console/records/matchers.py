@@ -18,7 +18,7 @@ from client.errors import ClientError
 from client.packages import install_command
 
 PROGRAM_MAX: Final = 5000
-"""RE2 takes at most so many steps for a byte."""
+"""The largest RE2 program, which bounds the steps per byte."""
 _CONDITION: Final = re.compile(r"([^=<>!]+)(!=|<=|>=|==?|<|>)(.*)", re.DOTALL)
 _ORDERS: Final[dict[str, Callable[[float, float], bool]]] = {
     "<": operator.lt,
@@ -32,7 +32,7 @@ _PIECE: Final = re.compile(
     r"(?P<place>[$^]|\\[bBAz])|\\Q.*?(?:\\E|\Z)|\\[pP]\{[^}]*\}|\\.|\[\^?+\]?+(?:\[:\^?[a-z]+:\]|\\.|[^\]])*+\]",
     re.DOTALL,
 )
-"""The pieces of a pattern that match a place, and those in which the same characters mean something else."""
+"""Matches a pattern's anchors, and the constructs in which the same characters mean something else."""
 
 
 class Matcher(Protocol):
@@ -43,7 +43,7 @@ class Matcher(Protocol):
 
 
 class Text:
-    """Finds a text in small letters or capitals."""
+    """Finds a text, ignoring case."""
 
     def __init__(self, text: str) -> None:
         self._wanted = text.encode(errors="surrogateescape").lower()
@@ -56,11 +56,11 @@ class Text:
 
 
 class Expression:
-    """Finds a regular expression with RE2, whose time grows in step with the data, whatever the pattern."""
+    """Finds a regular expression with RE2, which takes linear time for every pattern."""
 
     def __init__(self, pattern: str) -> None:
         self._exact = _compiled(pattern)
-        # In a batch a value has other bytes around it, so `^` and its like must match everywhere.
+        # In a batch a value is surrounded by other bytes, so anchors such as `^` must match everywhere.
         self._loose = _compiled(_PIECE.sub(lambda found: "(?:)" if found["place"] else found[0], pattern))
 
     def may_be_in(self, payload: bytes) -> bool:
@@ -71,7 +71,7 @@ class Expression:
 
 
 def text_matcher(text: str) -> Matcher:
-    """`bytes.lower` knows A to Z alone, so RE2 finds texts with other letters."""
+    """`bytes.lower` handles only ASCII, so RE2 finds texts with other letters."""
     others = "".join(each for each in text if not each.isascii())
     if others.lower() == others.upper() or _re2() is None:
         return Text(text)
@@ -171,7 +171,7 @@ def _number(text: str) -> float | None:
 
 
 def _is_plain(text: str) -> bool:
-    """Tells whether JSON has a text as it is."""
+    """Returns whether JSON encodes a text without escapes."""
     return text.isascii() and text.replace("_", "a").replace("-", "a").replace(" ", "a").isalnum()
 
 

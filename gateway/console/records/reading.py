@@ -1,22 +1,21 @@
-"""A page of records: as many as were asked for, or what a search has found in a short time."""
+"""Reads a page of records: the requested number, or the matches that a search finds in a short time."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import Client
 from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
 from gateway.console.records.cursor import Cursor, Direction, Span
-from gateway.console.records.merging import PartitionRows, merge
 from gateway.console.records.scanning import Part, scan
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row
 from protocol.ids import TopicPartition
 
 TURN_S: Final = 0.7
-"""So long a page reads on while it has found too little. Then it tells how far it has come, and is asked again."""
+"""How long a page keeps reading while it has too few records. It then reports its progress, and is requested again."""
 STEP_MAX: Final = 200_000
 QUICK_S: Final = 0.2
 
@@ -37,7 +36,7 @@ def begin(
     offset: int | None = None,
     time_ms: int | None = None,
 ) -> Cursor:
-    """Returns where a reading begins: at an offset, a time, or where the way has its beginning."""
+    """Returns the initial cursor: at an offset, at a time, or at the end where the direction starts."""
     wanted = [TopicPartition(topic, number) for number in partitions]
     ends = offsets_at(client, wanted, LATEST)
     if direction is Direction.LIVE:
@@ -67,12 +66,12 @@ def read(client: Client, topic: str, cursor: Cursor, search: Search, count: int)
 
 
 def _follow_ends(client: Client, topic: str, cursor: Cursor, kept: int | None) -> Cursor:
-    """Returns the cursor with the ends that the partitions have now. Where more comes than anybody can read, only so
-    many of the newest records are `kept`."""
+    """Extends the cursor to the partitions' current ends. If records arrive too fast to read, only the newest `kept`
+    remain."""
     ends = offsets_at(client, [TopicPartition(topic, number) for number in cursor.spans], LATEST)
     spans = {}
     for (_, number), end in ends.items():
-        at = min(cursor.spans[number].at, end)  # A topic that was made anew begins again.
+        at = min(cursor.spans[number].at, end)  # A recreated topic starts over.
         spans[number] = Span(at if kept is None else max(at, end - kept), end)
     return cursor._replace(spans=spans)
 
@@ -97,7 +96,7 @@ def _read_step(client: Client, topic: str, cursor: Cursor, search: Search, count
 
 
 def next_parts(cursor: Cursor) -> Mapping[int, Part]:
-    """Returns what to read next of each partition that has something left."""
+    """Returns the next range of each partition that has unread offsets."""
     if cursor.direction is Direction.BACKWARDS:
         return {
             number: Part(max(at - cursor.step, limit), at) for number, (at, limit) in cursor.spans.items() if at > limit
@@ -108,7 +107,51 @@ def next_parts(cursor: Cursor) -> Mapping[int, Part]:
 
 
 def next_step(step: int, took_s: float) -> int:
-    """Returns how many offsets to read at a time: more where that was quick, fewer where it kept the page waiting."""
+    """Returns how many offsets to read next: more after a quick step, fewer after a slow one."""
     if took_s < QUICK_S:
         return min(step * 2, STEP_MAX)
     return max(step // 2, 10) if took_s > TURN_S else step
+
+
+class PartitionRows(NamedTuple):
+    """The matching rows in one range of a partition."""
+
+    part: Span
+    rows: Sequence[Row]
+    """In the order of reading."""
+    has_more: bool = False
+    """Whether more rows follow `rows`."""
+
+
+def merge(found: Mapping[int, PartitionRows], count: int, *, is_backwards: bool) -> tuple[list[Row], dict[int, int]]:
+    """Merges partitions by timestamp. Returns at most `count` rows, and each partition's next position.
+
+    Within a partition, rows stay in offset order even if their timestamps do not, so that the next page begins where
+    this one ends.
+    """
+    taken = dict.fromkeys(found, 0)
+    rows: list[Row] = []
+    while len(rows) < count:
+        heads = [
+            (each.rows[taken[partition]].timestamp, partition)
+            for partition, each in found.items()
+            if taken[partition] < len(each.rows)
+        ]
+        if not heads:
+            break
+        _, partition = max(heads) if is_backwards else min(heads)
+        rows.append(found[partition].rows[taken[partition]])
+        taken[partition] += 1
+        if found[partition].has_more and taken[partition] == len(found[partition].rows):
+            break  # Its next record might be the next one overall.
+    return rows, {
+        partition: _next(each, taken[partition], is_backwards=is_backwards) for partition, each in found.items()
+    }
+
+
+def _next(found: PartitionRows, taken: int, *, is_backwards: bool) -> int:
+    if taken < len(found.rows):
+        return found.rows[taken].offset + is_backwards
+    if found.has_more:
+        return found.rows[-1].offset + (not is_backwards)
+    return found.part.limit

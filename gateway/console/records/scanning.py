@@ -1,4 +1,4 @@
-"""Reads parts of partitions from the first offset to the last, and keeps what a search finds."""
+"""Reads offset ranges of partitions, and keeps the records that match a search."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from protocol.records.record import Record
 
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
 TIMEOUT_S: Final = 8.0
-"""For how long nothing may come before the page tells why."""
+"""How long a scan may receive nothing before it fails with the cause."""
 
 
 class Part(NamedTuple):
     start: int
     end: int
-    """Behind the last offset."""
+    """Exclusive."""
 
 
 class ScanResult(NamedTuple):
@@ -39,9 +39,10 @@ class ScanResult(NamedTuple):
 def scan(
     client: Client, topic: str, parts: Mapping[int, Part], search: Search, count: int, *, keeps_last: bool
 ) -> dict[int, ScanResult]:
-    """Returns the first `count` records of each part that fit, or with `keeps_last` the last ones.
+    """Returns the first `count` matching records of each range or, with `keeps_last`, the last ones.
 
-    Raises ClientError."""
+    Raises ClientError.
+    """
     rows: dict[int, deque[Row]] = {number: deque() for number in parts}
     overflowed: set[int] = set()
 
@@ -62,9 +63,10 @@ def scan(
 def steps(
     client: Client, topic: str, parts: Mapping[int, Part], search: Search, take: Callable[[int, Record], bool]
 ) -> Iterator[None]:
-    """Has `take` called with the partition and the record for all that fit, and yields now and then.
+    """Calls `take` with the partition and each matching record, and yields periodically.
 
-    A part is left where `take` wants no more of it. Raises ClientError."""
+    A range ends early when `take` wants no more of it. Raises ClientError.
+    """
     scan = _Scan(topic, parts, search, take)
     reader = Reader(client, FETCH_CONFIG, tell=scan.note_error)
     try:
@@ -82,7 +84,7 @@ class _Scan:
         self._search = search
         self._take = take
         self._last_error = ""
-        """What keeps partitions from being read."""
+        """The reader's last retriable error."""
 
     def note_error(self, text: str) -> None:
         self._last_error = text
@@ -103,7 +105,7 @@ class _Scan:
                 yield
 
     def _is_done_with(self, fetched: Fetched) -> bool:
-        """Takes records in, and tells whether the part has no more."""
+        """Processes fetched records, and returns whether their range is finished."""
         number = fetched.partition.partition
         if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             return True  # Its records were deleted a moment ago.

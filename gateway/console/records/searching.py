@@ -26,12 +26,12 @@ _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": item
 
 class Search(NamedTuple):
     matcher: Matcher | None = None
-    """None wants all records."""
+    """None matches all records."""
     parts: tuple[str, ...] = PARTS
     decoding: RecordDecoder | None = None
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
-        """Returns the records that fit, from the offset `start` to below `end`."""
+        """Returns the matching records from the offset `start` to below `end`."""
         matcher = self.matcher
         if matcher is not None and batch.magic == CURRENT_MAGIC and not self._may_be_in(matcher, batch):
             return ()
@@ -75,7 +75,7 @@ def _of_headers(headers: Iterable[Header]) -> Iterator[bytes | None]:
 
 
 def search_of(text: str, by: str = "", part: str = "") -> Search:
-    """Returns the search that a visitor has written. `by` is regex, field, or else a text. Raises ClientError."""
+    """Parses a user's search. `by` is regex, field, or anything else for plain text. Raises ClientError."""
     if not text:
         return Search()
     if len(text) > TEXT_MAX:

@@ -1,4 +1,4 @@
-"""How keys, values and headers look. Whatever is in them stays text. Pure."""
+"""Formats keys, values and headers for display, always as plain text. Pure."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from gateway.console.records.decoding import Json
 from protocol.records.record import Record
 
 CUT: Final = 400
-"""So many bytes of a key or a value a row has. All of it comes when the row is opened."""
+"""The bytes of a key or a value that a row shows. Opening the row shows the rest."""
 WHOLE_MAX: Final = 1 << 20
-"""Of longer ones the page has the beginning, and a link to the rest."""
+"""Longer data is truncated, with a link to download it."""
 
 
 class Row(NamedTuple):
@@ -31,7 +31,7 @@ class Preview(NamedTuple):
     """A key or a value, or its beginning."""
 
     kind: str
-    """null, nothing (of no length), text, json or binary."""
+    """null, nothing (empty), text, json or binary."""
     text: str
     size: int
     is_cut: bool = False
@@ -51,7 +51,7 @@ def row_of(partition: int, record: Record) -> Row:
 
 
 def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False) -> Preview:
-    """Returns how data looks. With `is_spread` JSON has a line for each of its parts."""
+    """Formats data for display. With `is_spread`, JSON is pretty-printed."""
     if data is None:
         return Preview("null", "null", 0)
     if not data:
@@ -72,7 +72,7 @@ def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False
 
 
 def _text(data: bytes, *, is_cut: bool) -> str | None:
-    """Returns data as text; None where it is none. The last character of a beginning may be cut."""
+    """Decodes data as text; None if it is binary. Truncated data may end inside a character."""
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -83,12 +83,12 @@ def _text(data: bytes, *, is_cut: bool) -> str | None:
 
 
 def _escaped(data: bytes) -> str:
-    """Returns bytes with those readable that are letters, such as \\x00\\x00orders."""
+    """Escapes the unprintable bytes, as in \\x00\\x00orders."""
     return "".join(chr(each) if 32 <= each < 127 else f"\\x{each:02x}" for each in data)
 
 
 def _spread(data: bytes) -> str:
-    """Returns bytes as hexdump does: 16 a line, and the letters among them beside."""
+    """Returns a hex dump: 16 bytes per line, with the printable ones beside them."""
     lines = []
     for at in range(0, len(data), 16):
         line = data[at : at + 16]

@@ -1,1 +1,1 @@
-"""What each page knows: functions from the cluster to plain values, which the templates show."""
+"""The views: functions that gather the template values of each page from the cluster."""

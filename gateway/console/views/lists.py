@@ -1,4 +1,4 @@
-"""Lists that a visitor sorts, filters and turns the pages of. Pure."""
+"""Sorts, filters and paginates lists. Pure."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ class ListPage(NamedTuple, Generic[T]):
 
     rows: Sequence[T]
     total: int
-    """How many there are on all pages."""
+    """The number of items on all pages."""
     number: int
-    """Of this page, from 1."""
+    """The page number, from 1."""
     pages: int
     sort: str
-    """The column that it is sorted by; with a dash in front the largest come first."""
+    """The sort column; a leading dash means descending."""
 
 
 def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
-    """Returns the page that `query` names. `columns` are those that it can be sorted by, the first is the name, which
-    `q` looks into."""
+    """Returns the page that `query` selects. `columns` are the sortable columns; the first is the name, which `q`
+    searches."""
     name = next(iter(columns.values()))
     wanted = query.get("q", "").strip().lower()
     sort = query.get("sort", default)
@@ -42,5 +42,5 @@ def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapp
 
 
 def int_of(text: str | None, default: int) -> int:
-    """Returns a number from an address: the usual one where there is none, or something else."""
+    """Parses a number from a URL; returns the default if it is missing or invalid."""
     return int(text) if text and text.isascii() and text.isdigit() and len(text) < 19 else default

@@ -1,4 +1,4 @@
-"""All pages that change nothing."""
+"""The table of all read-only pages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The parts of a request that all calls read in the same way, and the forms of their answers."""
+"""Request parameters and response formats that all calls share."""
 
 from __future__ import annotations
 

@@ -14,9 +14,9 @@ from gateway.registry.state.subjects import context_named, context_of, within
 from schemas import SCHEMA_TYPES
 
 LISTED: Final = 1000
-"""`GET /schemas` gives so many unless the request names a limit."""
+"""The default limit of `GET /schemas`."""
 _OWN_FIELDS: Final = ("tenant", "createTs")
-"""The records of associations have them, and the answers do not."""
+"""Association records have these fields, but responses do not."""
 
 
 def _found(call: Call) -> Version:

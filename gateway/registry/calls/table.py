@@ -1,4 +1,4 @@
-"""The routes of the registry, and the way in which each is answered."""
+"""The routes of the registry, each with its execution mode."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from gateway.registry.calls.call import Call
 
 class ExecutionMode(Enum):
     LASTING = auto()
-    """An answer never changes, so only a miss makes a follower look for new records."""
+    """The response never changes, so only a miss makes a follower catch up."""
     QUICK = auto()
-    """The event loop answers from the state."""
+    """Runs on the event loop."""
     PARSING = auto()
-    """A thread answers, because it parses schemas."""
+    """Runs on a thread, because it parses schemas."""
     CHANGING = auto()
-    """The leader answers. The function returns an Outcome."""
+    """Runs on the leader. The function returns an Outcome."""
 
 
 class Route(NamedTuple):
@@ -27,7 +27,7 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """Any registry tries this before a change. It returns the answer, or None if the change is needed."""
+    """Any registry tries this before a change. It returns the response, or None if the change is needed."""
 
 
 _VERSION: Final = "/subjects/{subject}/versions/{version}"

@@ -1,1 +1,1 @@
-"""The input and output of a registry: its topic, its election, its leader, and the rights of its visitors."""
+"""The registry's I/O: its topic, leader election, forwarding and authorization."""

@@ -1,6 +1,7 @@
-"""The rights of a visitor are those of its user on `_schemas`: Read to look up, Write to change as well.
+"""Authorizes users by their ACLs on `_schemas`: Read allows lookups, and Write also allows changes.
 
-The cluster is asked with the visitor's own login, so any authorizer decides, and the registry needs no right to ACLs.
+The cluster is queried with the user's own credentials, so any authorizer works, and the registry needs no permission to
+describe ACLs.
 """
 
 from __future__ import annotations
@@ -22,21 +23,21 @@ from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 GOOD_S: Final = 5.0
-"""For so long a right that was granted is not asked for again. A refusal is never remembered."""
+"""How long a granted permission is cached. Denials are never cached."""
 _WITH_OPERATIONS: Final = 8
-"""The first version of Metadata that tells a user's rights."""
+"""The first Metadata version that reports authorized operations."""
 
 
 class Authorizer:
-    """It serves one event loop."""
+    """For use on one event loop."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
         self._known: WeakKeyDictionary[ClientPool, tuple[float, int]] = WeakKeyDictionary()
-        """For each login, until when its operations count."""
+        """Each login's expiry time and authorized operations."""
 
     async def check(self, user: AuthenticatedUser, changes: bool) -> None:
-        """Raises ApiError without the right, and ClientError if the cluster cannot be asked."""
+        """Raises ApiError without the permission, and ClientError if the cluster is unavailable."""
         enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
         until_s, operations = self._known.get(user.clients, (0.0, 0))
         if time.monotonic() >= until_s or not operations & enough:

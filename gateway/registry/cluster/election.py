@@ -1,6 +1,6 @@
-"""Finds the one registry that writes, by membership in a group. A thread joins and sends heartbeats.
+"""Elects the one registry that writes, through a group. A thread joins and sends heartbeats.
 
-The result holds for one session after the last heartbeat, since the group may have gone on without this member then.
+The result is valid for one session after the last heartbeat, since the group may have gone on without this member then.
 A registry that finds no other in the group leads at once, while it joins. So its first write waits neither for
 `group.initial.rebalance.delay.ms` nor for a killed predecessor. Two that start together may both lead for that moment;
 the broker still takes their writes one after the other (see `topic.py`).
@@ -44,7 +44,7 @@ class Election:
     def __init__(
         self, own: Identity, options: Options, connect: Callable[[float], Client], on_leading: Callable[[], object]
     ) -> None:
-        """`connect` makes a client whose requests may take so many seconds."""
+        """`connect` creates a client with the given request timeout in seconds."""
         self.own = own
         self.problem = "the election has not ended"
         """Why there is no leader, while there is none."""
@@ -129,7 +129,7 @@ class Election:
             self._on_leading()
 
     def _after(self, error: ClientError) -> float | None:
-        """Takes in a failure. Returns the pause before the next attempt, if it is not the usual one."""
+        """Handles a failure. Returns the backoff before the next attempt, if it is not the default."""
         code = error.code if isinstance(error, RefusedError) else None
         if code in (*_JOIN_AGAIN, ErrorCode.FENCED_INSTANCE_ID):
             self._is_joined = False

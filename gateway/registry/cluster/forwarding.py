@@ -1,4 +1,4 @@
-"""Hands a change to the elected leader, with the visitor's own login. No other address ever gets it."""
+"""Forwards a change to the elected leader with the user's credentials, which never go to any other address."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ class ForwardedRequest(NamedTuple):
 
 class Forwarder:
     def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
-        """With https it trusts `ssl.truststore.*`, and shows `ssl.keystore.*`, as the listener does."""
+        """With https it trusts `ssl.truststore.*` and presents `ssl.keystore.*`, as the listener does."""
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}
         self._tls = cache(access_of(stores).tls)
 
     def forward(self, leader: Identity, forwarded: ForwardedRequest, timeout_s: float) -> Any:
-        """Returns the leader's answer. Raises ApiError."""
+        """Returns the leader's response. Raises ApiError."""
         if forwarded.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
             raise ApiError(errors.STORE_FAILED, f"The leader {leader.url} has no TLS, so it does not get your login")
         access = Access(None, self._tls, {**forwarded.headers, FORWARDED: "true"}).logged_in(forwarded.authorization)

@@ -1,7 +1,7 @@
-"""Lets a follower read to the end of the topic before it answers, so that clients find their own writes anywhere.
+"""Makes a follower read to the end of the topic before it responds, so that clients read their own writes anywhere.
 
-If the cluster does not tell the end in time, the follower answers from the state that it has: schemas stay readable
-while the cluster is away.
+If the end offset is not available in time, the follower responds from its current state, so schemas stay readable while
+the cluster is down.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from gateway.registry.cluster.topic import SchemasTopic
 
 WAIT_S: Final = 2.0
 REST_S: Final = 2.0
-"""After a failure, answers do not wait for so long."""
+"""After a failure, requests skip the wait for this long."""
 
 
 class Freshness:
-    """It serves one event loop."""
+    """For use on one event loop."""
 
     def __init__(self, topic: SchemasTopic, store: Store) -> None:
         self._topic = topic
@@ -33,7 +33,7 @@ class Freshness:
     async def ensure(self) -> None:
         if self._store.problem is not None or time.monotonic() < self._rests_until_s:
             return
-        # Requests share a question that has not left yet. One that is under way may miss their writes.
+        # Requests share a catch-up that has not started yet. One in progress may miss their writes.
         if self._next is None or self._next.running() or self._next.done():
             self._next = self._thread.submit(self._catch_up)
         await asyncio.wait([asyncio.wrap_future(self._next)], timeout=WAIT_S)

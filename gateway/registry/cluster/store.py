@@ -1,6 +1,6 @@
-"""Keeps the state equal to the topic. One thread reads the topic, and nothing else changes the state.
+"""Keeps the state in sync with the topic. One thread reads the topic, and nothing else changes the state.
 
-Two locks guard the state, and the reader takes both. The event loop takes `read_lock` for a quick answer. Threads that
+Two locks guard the state, and the reader takes both. The event loop takes `read_lock` for quick lookups. Threads that
 parse schemas take the other one, so the loop never waits for them.
 """
 
@@ -33,7 +33,7 @@ class ReadPosition(NamedTuple):
 
     offset: int = 0
     sequence: int = 0
-    """The next batch of a registry has this one."""
+    """The sequence number of the next batch that a registry writes."""
 
 
 class Store:
@@ -63,7 +63,7 @@ class Store:
 
     @contextmanager
     def held(self) -> Iterator[State]:
-        """Keeps the state and the place as they are, for a thread that may take long."""
+        """Locks the state and the position, for a thread that may take long."""
         with self._turn:
             yield self.state
 
@@ -77,7 +77,7 @@ class Store:
             self._seen = None
 
     def reach(self, offset: int, until_s: float) -> None:
-        """Waits until the state has the records before `offset`. Raises Unreachable."""
+        """Waits until the state has the records before `offset`. Raises UnreachableError."""
         with self._turn:
             if not self._turn.wait_for(
                 lambda: self.is_loaded and self.position.offset >= offset, until_s - time.monotonic()
@@ -100,7 +100,7 @@ class Store:
                 self.problem = error
                 self._stopped.wait(pause_s)
             except Exception as error:
-                # State and topic may differ now, so nothing more is answered from the state.
+                # State and topic may differ now, so the state serves no more requests.
                 logger.exception("the reader of the registry has failed")
                 self.problem, self.is_loaded = ClientError(f"The reader has failed ({type(error).__name__})"), False
                 break

@@ -1,8 +1,8 @@
 """The one partition of `_schemas`: it is created, checked, read and written here.
 
-All registries of Barnabas write as one idempotent producer. A batch carries the sequence that follows the last one
-its writer has read. So the broker appends it only if no other registry has written since: a compare-and-set.
-The broker refuses a late batch, or takes it for a repetition. A deposed leader cannot write, however long it paused.
+All registries of Barnabas write as one idempotent producer. A batch carries the sequence that follows the last one its
+writer has read. So the broker appends it only if no other registry has written since: a compare-and-set. The broker
+refuses a late batch, or treats it as a duplicate. A deposed leader cannot write, however long it paused.
 """
 
 from __future__ import annotations
@@ -53,14 +53,14 @@ class UnsuitableTopicError(ClientError):
 
 
 class SchemasTopic:
-    """It serves one thread. Its methods raise ClientError."""
+    """Not thread-safe. Its methods raise ClientError."""
 
     def __init__(self, client: Client, options: Options) -> None:
         self._client = client
         self._options = options
         self._partition = TopicPartition(options.topic, 0)
         self._place: tuple[int, Uuid] | None = None
-        """The leader and the id of the topic, until a request fails."""
+        """The cached leader and topic id, until a request fails."""
 
     def close(self) -> None:
         self._client.close()
@@ -77,7 +77,7 @@ class SchemasTopic:
         return self._client.view().cluster_id, topic_id
 
     def offset(self, place: int = LATEST) -> int:
-        """Returns the offset behind the last committed record, or at another place. It is one attempt."""
+        """Returns the offset after the last committed record, or at another special timestamp. Makes one attempt."""
 
         def attempt(leader: int, _: Uuid) -> int:
             found = offsets_from(self._client, leader, {self._partition: place})
@@ -88,7 +88,7 @@ class SchemasTopic:
         return self._at_leader(attempt)
 
     def end(self) -> int:
-        """Returns the offset behind the last committed record, and outlasts an election in the cluster."""
+        """Returns the offset after the last committed record, retrying through a leader election."""
         return self._repeating(self.offset)
 
     def fetch(self, offset: int) -> Fetched:

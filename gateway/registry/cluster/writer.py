@@ -1,10 +1,10 @@
 """Turns a decision into records of the topic. It serves one thread, so a registry writes one change at a time.
 
-The writer reads the topic to its end, decides, appends, and reads its own records back before it answers. The broker
+The writer reads the topic to its end, decides, appends, and reads its own records back before it responds. The broker
 refuses the batch if another registry of Barnabas has written meanwhile (see `topic.py`), and the writer decides again.
 
-Confluent's registry and Karapace write without that sequence, so their records can come between decision and batch.
-If they have taken the same id or the same key, theirs count: the writer restores them, and decides again.
+Confluent's registry and Karapace write without that sequence, so their records can come between decision and batch. If
+they have taken the same id or the same key, theirs count: the writer restores them, and decides again.
 """
 
 from __future__ import annotations
@@ -39,9 +39,11 @@ class Writer:
         self._is_leader = is_leader
 
     def write(self, decide: Callable[[State], Outcome[T]], until_s: float) -> T:
-        """Returns the answer once its records are committed and in the state.
+        """Returns the response once its records are committed and in the state.
 
-        Raises Deposed, ClientError, and the errors of `decide`. After a ClientError the change may have been made."""
+        Raises NotLeaderError, ClientError, and the errors of `decide`. After a ClientError the change may have been
+        made.
+        """
         while time.monotonic() < until_s:
             self._store.reach(self._topic.end(), until_s)
             with self._store.watching() as seen:
@@ -58,7 +60,7 @@ class Writer:
     def _append(
         self, changes: Sequence[TopicRecord], position: ReadPosition, seen: list[Record], until_s: float
     ) -> bool:
-        """Tells whether the changes count, as they were decided at `position`."""
+        """Returns whether the changes, which were decided at `position`, took effect."""
         for batch in _batches(changes):
             offset = self._topic.append(batch, position.sequence)
             if offset is None:
@@ -66,7 +68,7 @@ class Writer:
             end = offset + len(batch)
             self._store.reach(end, until_s)
             if [(each.key, each.value) for each in seen if offset <= each.offset < end] != batch:
-                return False  # The broker took the batch for a repetition of another registry's.
+                return False  # The broker treated the batch as a duplicate of another registry's.
             between = {each.key: each.value for each in seen if position.offset <= each.offset < offset}
             position = ReadPosition(end, increment_sequence(position.sequence, len(batch)))
             if between and not self._has_survived(batch, between, position, seen, until_s):
@@ -81,7 +83,7 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Tells whether a batch counts although the records `between` came before it. Else it is undone."""
+        """Returns whether a batch stands although the records `between` preceded it. Otherwise it is undone."""
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP
         ]

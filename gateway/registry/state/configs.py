@@ -36,7 +36,7 @@ def level_named(text: str) -> str:
 
 
 def own_config(state: State, scope: str) -> Config | None:
-    """Returns the settings of this very scope, with the level that holds in it."""
+    """Returns this scope's own settings, with its effective compatibility level."""
     config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
     return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)
 

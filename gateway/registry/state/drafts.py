@@ -1,4 +1,4 @@
-"""From the schema in a request to a version that could be stored, and to the stored version that is the same."""
+"""Turns the schema in a request into a candidate version, and finds the stored version that equals it."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class RegisterSchemaRequest(Json):
 
 
 class Draft:
-    """An offer, parsed and printed. Its `version` has neither a number nor an id yet."""
+    """A request's schema, parsed and in canonical form. Its `version` has neither a number nor an id yet."""
 
     def __init__(
         self, state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, is_new: bool

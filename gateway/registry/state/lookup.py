@@ -24,7 +24,7 @@ def namesakes(state: State, subject: str) -> Iterator[str]:
 
 
 def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError) -> ApiError:
-    """Returns the error for a search in vain: the subject itself may be missing."""
+    """Returns the error for a failed lookup: the subject itself may be missing."""
     return no_subject(subject) if state.latest(subject, with_deleted) is None else otherwise
 
 

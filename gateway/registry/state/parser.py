@@ -17,7 +17,7 @@ from schemas import InvalidSchemaError, Schema, parse
 from schemas.limits import MAX_REFERENCES, MAX_SCHEMA_CHARACTERS
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
-"""The parsed schemas that are kept have so much text, with their references. One larger schema is kept alone."""
+"""The total text length of cached schemas and their references. A single larger schema is cached alone."""
 WEIGHT_MIN: Final = 4096
 """A small schema takes more memory than its text shows."""
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
@@ -28,7 +28,7 @@ class Fingerprints(NamedTuple):
 
     plain: bytes = b""
     normalized: bytes = b""
-    """It is set where the order of keys cannot count: in Avro, and in a print that may be Karapace's, which sorts."""
+    """Set where key order must not matter: in Avro, and in text that may come from Karapace, which sorts keys."""
     resolved: bytes = b""
     """It is set for Avro with references, which Java's serializer sends written out."""
 
@@ -77,7 +77,7 @@ class Parser:
         return self._prints[key]
 
     def is_respelled(self, known: Version, other: Version) -> bool:
-        """Tells whether two versions have the same schema in different prints."""
+        """Returns whether two versions are the same schema, printed differently."""
         if known.language != other.language:
             return False
         try:
@@ -146,7 +146,7 @@ def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: boo
 
 
 def _prints(version: Version, schema: Schema) -> Fingerprints:
-    # Karapace's print of a JSON Schema differs from the usual one only in the order of its keys.
+    # Karapace's canonical form of a JSON Schema differs from the usual one only in key order.
     is_foreign = version.schema != schema.text or (version.language == "JSON" and schema.text == schema.normalized())
     return Fingerprints(
         digest(schema.text),

@@ -134,7 +134,7 @@ class TopicRecord(NamedTuple):
 
 
 class Outcome(NamedTuple, Generic[T]):
-    """The answer holds once the changes are in the topic."""
+    """The response is valid once the changes are in the topic."""
 
     answer: T
     changes: list[TopicRecord] = []  # noqa: RUF012

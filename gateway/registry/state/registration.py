@@ -1,4 +1,4 @@
-"""Registers schemas, and checks them against earlier versions.
+"""Registers schemas, and checks them against earlier versions and reserved field names.
 
 Equal content has one id in its context, under any number of subjects. A new id is the highest ever given plus one.
 """
@@ -17,6 +17,7 @@ from gateway.registry.state.configs import FORWARD, IMPORT, level_named
 from gateway.registry.state.contracts import VERSION_PROPERTY, Metadata, check_rules, layered, property_of
 from gateway.registry.state.deletion import check_writable
 from gateway.registry.state.drafts import Draft, RegisterSchemaRequest, lenient_draft
+from gateway.registry.state.errors import invalid_schema
 from gateway.registry.state.lookup import LATEST
 from gateway.registry.state.records import (
     NUMBER_MAX,
@@ -28,13 +29,17 @@ from gateway.registry.state.records import (
     context_key,
     schema_key,
 )
-from gateway.registry.state.reserving import breaches
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, check_subject, context_of
+from schemas import Schema
+from schemas.errors import shown
 from schemas.levels import Conflict, Level, check
+from schemas.limits import MAX_INCOMPATIBILITIES
 
 SENTENCES_MAX: Final = 5
-"""A refusal begins with so many reasons in plain words. Its details have all."""
+"""The most readable reasons at the start of an error message. Its details list all."""
+RESERVED_PROPERTY: Final = "confluent:reserved"
+RESERVED_PREFIX: Final = "$$"
 
 
 class CompatibilityFailure(NamedTuple):
@@ -45,7 +50,7 @@ class CompatibilityFailure(NamedTuple):
 
 
 def registered(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Version | None:
-    """Returns the version that makes a registration needless. It takes no leader. Raises ApiError."""
+    """Returns the existing version that makes a registration unnecessary. Needs no leader. Raises ApiError."""
     _check_request(subject, request)
     latest = state.latest(subject)
     if latest is None:
@@ -189,3 +194,25 @@ def _superseded(state: State, new: Version) -> list[TopicRecord]:
     versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
     old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))
     return state.tombstones(map(schema_key, old))
+
+
+def breaches(schema: Schema, new: Version, latest: Version | None) -> list[str]:
+    """Returns a sentence for each reserved name that the new version uses or gives up. Raises ApiError.
+
+    Under `validateFields`, a subject reserves field names in its metadata permanently.
+    """
+    for name in schema.field_names:
+        if name.startswith(RESERVED_PREFIX):
+            raise invalid_schema(f"The name of the field {shown(name)} begins with {RESERVED_PREFIX}.")
+    reserved = _reserved(new)
+    given_up = set() if latest is None else _reserved(latest) - reserved
+    used = reserved.intersection(schema.field_names)
+    return [
+        *(f"The new schema no longer has {shown(name)} in {RESERVED_PROPERTY}." for name in sorted(given_up)),
+        *(f"The new schema has the field {shown(name)}, which is in {RESERVED_PROPERTY}." for name in sorted(used)),
+    ][:MAX_INCOMPATIBILITIES]
+
+
+def _reserved(version: Version) -> set[str]:
+    names = str(property_of(version.metadata, RESERVED_PROPERTY) or "")
+    return {each.strip() for each in names.split(",")} - {""}

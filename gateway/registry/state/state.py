@@ -34,7 +34,7 @@ _VERSION: Final = msgspec.json.Decoder(Version)
 
 class State:
     def __init__(self, defaults: Config) -> None:
-        """`defaults` hold where the topic has no setting."""
+        """`defaults` apply where the topic has no setting."""
         self.defaults = defaults
         self.subjects: dict[str, dict[int, Version]] = {}
         """The versions of each subject, the oldest first. Soft-deleted ones are among them."""
@@ -54,7 +54,7 @@ class State:
         self._rejected: dict[bytes, Version] = {}
         """The keys whose last record was rejected."""
 
-    # Questions.
+    # Queries.
 
     def version(self, subject: str, number: int) -> Version | None:
         return self.subjects.get(subject, {}).get(number)
@@ -95,7 +95,7 @@ class State:
         return [version for subject in subjects for version in self.subjects[subject].values()]
 
     def config_in(self, scope: str) -> Config:
-        """Returns the settings that hold in a scope. The narrowest scope that has a setting decides about it."""
+        """Returns the effective settings of a scope. For each setting, the narrowest scope that has it wins."""
         merged = self.defaults
         for each in reversed(scopes_of(scope)):
             if each in self.configs:

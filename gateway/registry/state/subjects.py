@@ -14,7 +14,7 @@ from gateway.registry.state.errors import INVALID_SUBJECT
 DEFAULT_CONTEXT: Final = "."
 ALL_CONTEXTS: Final = ":*:"
 ABOVE_CONTEXTS: Final = ":.__GLOBAL:"
-"""The scope whose settings hold in every context."""
+"""The scope whose settings apply in every context."""
 NAME_CHARACTERS_MAX: Final = 4096
 _RESERVED: Final = ("__GLOBAL", "__EMPTY")
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -52,7 +52,7 @@ def context_named(text: str) -> str:
 
 
 def scopes_of(scope: str) -> list[str]:
-    """Returns the scopes whose settings hold in this one, the narrowest first."""
+    """Returns the scopes whose settings apply to this one, the narrowest first."""
     return list(dict.fromkeys((scope, joined(context_of(scope)), ABOVE_CONTEXTS)))
 
 

@@ -1,1 +1,1 @@
-"""Version 2 of the interface: producers, consumers, and a look at topics."""
+"""Version 2 of the API: producers, consumers and topic metadata."""

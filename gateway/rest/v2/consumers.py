@@ -33,7 +33,7 @@ from protocol.topic_names import topic_name_problem
 NAME_CHARACTERS_MAX: Final = 1000
 METADATA_CHARACTERS_MAX: Final = 8000
 KEPT_BYTES_MAX: Final = 12 << 20
-"""All consumers together keep so much of fetched records between requests."""
+"""The bytes of fetched records that all consumers together keep between requests."""
 LISTED_MAX: Final = 10_000
 Listed = msgspec.Meta(max_length=LISTED_MAX)
 MinBytes = Annotated[int, msgspec.Meta(ge=-1)]
@@ -246,7 +246,7 @@ def _commit(body: bytes) -> Job:
 
     def commit(consumer: Consumer) -> list[object]:
         consumer.commit(offsets, metadata)
-        return []  # Confluent's proxy answers so.
+        return []  # As in Confluent's proxy.
 
     return commit
 

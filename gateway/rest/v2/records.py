@@ -1,4 +1,4 @@
-"""Answers a consumer's request for records. The positions move only if the caller is still there to get them."""
+"""Serves a consumer's request for records. The positions move only if the caller is still connected."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def _check_accepted(request: Request, format: str) -> None:
 
 
 def _reader_of(format: str, caller: Caller) -> Callable[[bytes], object]:
-    """Returns a function that raises Misfit for data in another format. Bytes go out in base64."""
+    """Returns a function that raises SerializationError for data in another format. Bytes go out in base64."""
     if format == BINARY:
         return bytes
     if format == PLAIN_JSON:

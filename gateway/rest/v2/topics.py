@@ -18,7 +18,7 @@ from protocol.topic_names import topic_name_problem
 
 
 def topic_of(call: Call) -> Topic:
-    """Returns the topic that the path names. Raises Refused or ApiError."""
+    """Returns the topic that the path names. Raises RefusedError or ApiError."""
     name = call.name("topic")
     try:
         if not topic_name_problem(name):
@@ -30,7 +30,7 @@ def topic_of(call: Call) -> Topic:
 
 
 def partition_of(call: Call, missing: int = PARTITION_NOT_FOUND) -> Partition:
-    """Returns the partition that the path names. Raises Refused, or ApiError with the code `missing`."""
+    """Returns the partition that the path names. Raises RefusedError, or ApiError with the code `missing`."""
     for partition in topic_of(call).partitions:
         if str(partition.number) == call.name("partition"):
             return partition

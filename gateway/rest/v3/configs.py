@@ -29,7 +29,7 @@ class _Value(Body):
 
     @property
     def text(self) -> str | None:
-        """People write numbers and truths without quotes, too."""
+        """Numbers and booleans may also be unquoted."""
         return self.value if self.value is None or isinstance(self.value, str) else str(self.value).lower()
 
 

@@ -1,11 +1,13 @@
-"""Writes a stream of records, and answers each of them in order, while more of them come.
+"""Produces a stream of JSON records, and sends a result for each in order while more arrive.
 
-The status is 200 once the stream has begun, so each answer has its own `error_code`. The records that have come
-together are written together.
+The status is 200 once the stream has begun, so each result has its own `error_code`. Records that arrive together are
+produced together.
 """
 
 from __future__ import annotations
 
+import re
+from codecs import BOM_UTF8
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -19,17 +21,23 @@ from client.schemas.registry import Definition
 from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
 from gateway.rest.callers import Body, Caller, Callers
-from gateway.rest.errors import BAD_REQUEST, UNPROCESSABLE, to_api_error_v3
+from gateway.rest.errors import BAD_REQUEST, TOO_LARGE, UNPROCESSABLE, to_api_error_v3
 from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
 from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, ResolvedSchema, SchemaSelector
 from gateway.rest.times import milliseconds_of, time_of
-from gateway.rest.v3.json_splitter import Splitter
 from gateway.rest.v3.resources import check_cluster
 
 TOGETHER_MAX: Final = 2000
 _TYPES_WITH_SCHEMA: Final = {format.upper(): schema_type for format, schema_type in SCHEMA_TYPES.items()}
 _TYPES_OF_SCHEMAS: Final = {schema_type: name for name, schema_type in _TYPES_WITH_SCHEMA.items()}
 _STRATEGIES: Final = (TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)
+# Possessive groups would be shorter, and match wrongly before Python 3.11.5.
+_TEXT: Final = rb'[^"\\]*(?:\\.[^"\\]*)*'
+_BETWEEN: Final = re.compile(rb"\s*(?:%b\s*)?" % BOM_UTF8)
+_TO_BRACE: Final = re.compile(rb'[^"{}]*(?:"%b"[^"{}]*)*' % _TEXT, re.DOTALL)
+"""It stops at a brace, or at the start of a string whose end has not come."""
+_TO_QUOTE: Final = re.compile(_TEXT, re.DOTALL)
+_OPEN, _QUOTE = b'{"'
 
 
 class _Data(Body):
@@ -58,7 +66,7 @@ class _Record(Body):
 class _Converted(NamedTuple):
     record: NewRecord
     fields: dict[str, Any]
-    """The fields `key` and `value` of the answer."""
+    """The `key` and `value` fields of the result."""
 
 
 async def produce(callers: Callers, request: Request) -> Response:
@@ -66,7 +74,7 @@ async def produce(callers: Callers, request: Request) -> Response:
     stream = _Stream(caller, request.names["cluster"], request.names["topic"])
     await run_in_threadpool(stream.check)
     pieces = request.pieces()
-    # A sender that has said `Expect: 100-continue` gets its permission only before the answer begins.
+    # `Expect: 100-continue` can only be granted before the response begins.
     async for first in pieces:
         if first.strip():
             return Response(200, _answers(callers, request, stream, first, pieces))
@@ -235,3 +243,53 @@ def _failure(error: ApiError | ClientError) -> dict[str, Any]:
 
 def _lines(responses: Sequence[dict[str, Any]]) -> bytes:
     return b"".join(msgspec.json.encode(each) + b"\r\n" for each in responses)
+
+
+class Splitter:
+    def __init__(self, object_bytes_max: int) -> None:
+        self._object_bytes_max = object_bytes_max
+        self._held = bytearray()
+        self._position = 0
+        self._depth = 0
+        self._is_in_string = False
+
+    @property
+    def held_bytes(self) -> int:
+        """The size of the incomplete object."""
+        return len(self._held)
+
+    def objects(self, piece: bytes) -> Iterator[bytes]:
+        """Yields the objects that end in this piece. Raises ApiError where the stream cannot go on."""
+        self._held += piece
+        while self._finds_end():
+            found = bytes(self._held[: self._position])
+            del self._held[: self._position]
+            self._position = 0
+            yield found
+        if len(self._held) > self._object_bytes_max:
+            raise ApiError(TOO_LARGE, f"A record can have {self._object_bytes_max} bytes of JSON, and this has more")
+
+    def _finds_end(self) -> bool:
+        held = self._held
+        if self._depth == 0:
+            del held[: _end_of(_BETWEEN, held, 0)]
+            if held and held[0] != _OPEN:
+                raise ApiError(BAD_REQUEST, "Records must be JSON objects one after another, without list or commas")
+        while True:
+            self._position = _end_of(_TO_QUOTE if self._is_in_string else _TO_BRACE, held, self._position)
+            if self._position == len(held) or (self._is_in_string and held[self._position] != _QUOTE):
+                return False
+            byte = held[self._position]
+            self._position += 1
+            if byte == _QUOTE:
+                self._is_in_string = not self._is_in_string
+                continue
+            self._depth += 1 if byte == _OPEN else -1
+            if self._depth == 0:
+                return True
+
+
+def _end_of(pattern: re.Pattern[bytes], data: bytearray, position: int) -> int:
+    found = pattern.match(data, position)
+    assert found is not None
+    return found.end()

@@ -25,7 +25,7 @@ def check_cluster(client: Client, named: str) -> None:
 
 
 class Cluster:
-    """Makes the resources of one answer. Paths are relative to the cluster's own."""
+    """Builds the resources of one response. Paths are relative to the cluster's own."""
 
     def __init__(self, call: Call) -> None:
         self.id = cluster_id_of(call.client)

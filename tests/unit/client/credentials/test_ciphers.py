@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from client.credentials.ciphers import ciphers_of
+from client.credentials.contexts import ciphers_of
 
 
 @pytest.mark.parametrize(

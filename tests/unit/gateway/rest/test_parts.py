@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from client.errors import ClientError
 from gateway.http.api import ApiError
 from gateway.rest.settings import ProxySettings, proxy_settings
-from gateway.rest.v3.json_splitter import Splitter
+from gateway.rest.v3.records import Splitter
 
 TEXTS = st.text('{}"\\ä\n', max_size=5)
 OBJECTS = st.dictionaries(TEXTS, TEXTS | st.dictionaries(TEXTS, TEXTS, max_size=2), max_size=3)
