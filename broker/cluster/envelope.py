@@ -103,7 +103,7 @@ def read_response(envelope: EnvelopeResponse, request: Message, version: int) ->
 
 
 def is_of_follower(response: Message) -> bool:
-    """Whether the response contains NOT_CONTROLLER, possibly among other errors."""
+    """Whether the response's error codes show that it came from a controller that is not active."""
     if isinstance(response, CreateTopicsResponse):
         return any(topic.error_code == ErrorCode.NOT_CONTROLLER for topic in response.topics)
     if not isinstance(response, DescribeQuorumResponse):

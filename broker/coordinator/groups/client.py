@@ -1,4 +1,4 @@
-"""Who sent a request to the group coordinator."""
+"""The sender of a request to the group coordinator."""
 
 from __future__ import annotations
 

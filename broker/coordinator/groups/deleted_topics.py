@@ -1,7 +1,7 @@
 """Removes the offsets of deleted topics, committed and pending ones.
 
-A later topic of the same name keeps its own offsets. These have another topic id, or were recorded after the deletion.
-A tombstone would remove them as well, so where a partition has both kinds, a transaction has to end first. Counterpart:
+A recreated topic keeps its own offsets, which have another topic id, or were recorded after the deletion. A tombstone
+would remove them as well, so where a partition has both kinds, a transaction has to end first. Counterpart:
 OffsetMetadataManager.onPartitionsDeleted.
 """
 

@@ -1,10 +1,9 @@
-"""Offsets expire, and groups go when they have neither members nor offsets.
+"""Expires offsets, and deletes groups that have neither members nor offsets.
 
-Offsets expire only where nobody may want them any more. In a group that has been empty for the retention time that is
-all of them; in a stable group of consumers, those of topics that no member uses; in a group that is nothing but
-offsets, each one by its own age. None expires while a rebalance is under way (KAFKA-13636), nor where a transaction is
-pending. The moments that count are all in the log, so another coordinator, or the same after a restart, goes on with
-the same retention.
+Only unused offsets expire: all offsets of a group that has been empty for the retention time; in a stable consumer
+group, those of topics without subscribers; in a group that has only offsets, each by its own age. None expires during a
+rebalance (KAFKA-13636) or while a transaction is pending. All relevant timestamps are in the log, so retention is
+unaffected by a failover or restart.
 
 Counterparts: OffsetMetadataManager.cleanupExpiredOffsets, OffsetExpirationCondition; KIP-211.
 """

@@ -1,8 +1,7 @@
-"""What groups of every kind have in common, and all the groups of one shard.
+"""The interface common to all group types, and the collection of a shard's groups.
 
-A kind of group has a folder of its own beside this file. Its `GroupManager` keeps its groups and replays their records;
-`GroupShard` lists the kinds. Whatever is not of one kind (offsets, listings, expiry) knows a group only as `Group`.
-Counterpart: Group.
+Each group type has its own folder beside this file. Its `GroupManager` keeps its groups and replays their records;
+`GroupShard` lists the types. Type-independent code (offsets, listing, expiry) uses only `Group`. Counterpart: Group.
 """
 
 from __future__ import annotations
@@ -60,7 +59,7 @@ class Group(Protocol):
 
     @property
     def may_expire(self) -> bool:
-        """Whether the group may have offsets that nobody wants any more."""
+        """Whether the group may have unused offsets."""
         ...
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
@@ -84,7 +83,7 @@ class Group(Protocol):
     def check_fetch(self, member_id: str | None, epoch: int) -> None: ...
 
     def check_delete_offsets(self) -> None:
-        """Checks whether offsets may be deleted at all, whatever their topic."""
+        """Checks whether offsets may be deleted at all, regardless of topic."""
         ...
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
@@ -109,7 +108,7 @@ class GroupManager(Protocol):
 
     @property
     def decoded_record_types(self) -> frozenset[int]:
-        """Those of them whose values are needed. Of others `replay` gets the key, in place of a value as well."""
+        """The record types whose values are needed. For the others, `replay` gets the key in place of the value."""
         ...
 
     def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None: ...
@@ -119,7 +118,7 @@ class GroupManager(Protocol):
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
-        """Builds the soft state after the log was replayed. Each `yield` lets others have their turn."""
+        """Builds the soft state after the log was replayed. Each `yield` lets other tasks run."""
         ...
 
     def hard_state(self) -> object: ...
@@ -130,7 +129,7 @@ G = TypeVar("G", bound=Group)
 
 
 class LazyGroupManager(Generic[K, G]):
-    """Stands for a kind of group that few clusters have. Its code is loaded with its first record or request."""
+    """A placeholder for a rarely used group type. Its code is imported with its first record or request."""
 
     def __init__(self, record_types: frozenset[int], make: Callable[[], K]) -> None:
         self.record_types = self.decoded_record_types = record_types

@@ -92,7 +92,7 @@ class OffsetRequests:
         return ErrorCode.NONE
 
     def _check_commit(self, client: ClientInfo, request: OffsetCommitRequest) -> None:
-        """Checks whether the sender may commit. Who is no member may do so where the group has none."""
+        """Checks whether the sender may commit. A non-member may do so only if the group is empty."""
         member = MemberIdentity(request.member_id, request.group_instance_id, request.generation_id_or_member_epoch)
         group = self._groups.get(request.group_id)
         if group is not None:

@@ -47,7 +47,7 @@ class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
 
 
 class OffsetKey(NamedTuple):
-    """What an offset is the offset of. A group has one for each partition."""
+    """The key of an offset. A group has one offset per partition."""
 
     group_id: str
     topic: str

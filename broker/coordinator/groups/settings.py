@@ -13,11 +13,11 @@ from config.node_config import NodeConfig
 _MS_PER_MINUTE: Final = 60 * 1000
 _NEWEST_GROUP_VALUE: Final = 3
 _OLD_GROUP_VALUES: Final = {"2.1": 2, "2.2": 2}
-"""What releases before 2.3 read of a group: they know no group.instance.id."""
+"""The group record version for releases before 2.3, which do not know group.instance.id."""
 
 
 class Timings(NamedTuple):
-    """What a group of a newer protocol lives by."""
+    """The timeouts and intervals of a consumer, share or streams group."""
 
     session_timeout_ms: int = 45_000
     heartbeat_interval_ms: int = 5_000

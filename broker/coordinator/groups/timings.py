@@ -1,4 +1,4 @@
-"""The timings of groups of the newer protocols: what a group's own configuration says, and else that of the broker."""
+"""Resolves the timeouts of consumer, share and streams groups: a group's own configuration overrides the broker's."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""How far a shard's log is written and committed, and the replies that wait until records are committed.
+"""Tracks a shard's written and committed offsets, and the replies that wait for a commit.
 
-A reply depends on the records of its operation, or, if there are none, on the last records of what it has read.
+A reply depends on the records of its operation or, if there are none, on the last records of the entities that it read.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class CommitTracker:
             self._last_offsets[entity] = offset
 
     def last_offset_of(self, saw: tuple[str, ...] | None) -> int:
-        """Returns the last record that a reply depends on. `saw` is that of its Outcome."""
+        """Returns the offset of the last record that a reply depends on. `saw` comes from its CoordinatorResult."""
         if saw is None:
             return self.next_offset - 1
         if not saw:
@@ -55,7 +55,7 @@ class CommitTracker:
         self._schedule_expiry()
 
     def complete(self) -> None:
-        """Lets those replies go whose records are committed by now."""
+        """Sends the replies whose records are now committed."""
         if self._last_offsets:
             high_watermark = self.high_watermark
             if high_watermark >= self.next_offset:

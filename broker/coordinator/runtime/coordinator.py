@@ -1,4 +1,4 @@
-"""The common part of all coordinators: their start and end, and the way to their shards.
+"""The common part of all coordinators: startup, shutdown, and routing to shards.
 
 Counterpart: the common part of GroupCoordinatorService and TransactionCoordinator.
 """
@@ -43,7 +43,7 @@ class Coordinator(Generic[S]):
         self._partitions: int | None = None
         self.runtime: CoordinatorRuntime[S] = CoordinatorRuntime(topic, settings, make_shard, writer, alarms, clock)
 
-    # ---- life
+    # ---- lifecycle
 
     def startup(self, partitions: int) -> None:
         """Starts the coordinator. Until then every answer is COORDINATOR_NOT_AVAILABLE. `partitions` is the number that
@@ -62,7 +62,7 @@ class Coordinator(Generic[S]):
         see CoordinatorRuntime.resign."""
         self.runtime.resign(partition, leader_epoch)
 
-    # ---- what it is at
+    # ---- state
 
     @property
     def is_active(self) -> bool:
@@ -80,7 +80,7 @@ class Coordinator(Generic[S]):
     def active_shards(self) -> list[S]:
         return self.runtime.active_shards()
 
-    # ---- ways to the shards
+    # ---- routing to the shards
 
     def perform_on(
         self,

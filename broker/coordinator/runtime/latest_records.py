@@ -1,12 +1,12 @@
-"""The last record of each key, of a coordinator's log that is being loaded.
+"""Finds the last record of each key while a coordinator's log is loaded.
 
-The logs of coordinators are compacted, so their state follows from these records alone. But compaction comes late, and
-never to the segment that is being written. There a thousand groups may have a million commits, and to decode and replay
-them all takes ten seconds and more. To find the last record of each key takes a microsecond a record.
+Coordinator logs are compacted, so these records alone determine the state. But compaction lags, and never touches the
+active segment. There, a thousand groups may have a million commits, which take ten seconds or more to decode and
+replay. Finding the last record of each key takes a microsecond per record.
 
-Which transactions are decided is known before the first batch is read. Records of aborted ones are left out, those of
-committed ones are like any others, and markers are not needed. Records of undecided ones are pending, beside what is
-committed. Tombstones stay, and end what is pending of their key.
+The outcome of each transaction is known before the first batch is read. Aborted records are skipped, committed ones are
+treated as ordinary records, and markers are not needed. Records of undecided transactions are kept as pending,
+alongside the committed ones. Tombstones are kept, and clear the pending records of their key.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class LatestRecords:
         return self._take_one(batches, next_offset)
 
     def pending(self) -> Iterator[tuple[int, bytes, LatestRecord]]:
-        """Yield the producer id, the key and the record of what is pending."""
+        """Yields the producer id, key and record of each pending record."""
         for key, by_producer in self._pending.items():
             for producer_id, record in by_producer.items():
                 yield producer_id, key, record

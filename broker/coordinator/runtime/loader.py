@@ -60,7 +60,7 @@ class ShardLoader:
         self._unknown_types: dict[int, int] = {}
 
     async def run(self) -> None:
-        """Loads the shard. Raises what the log raises, and DecodeError for a record that makes no sense."""
+        """Loads the shard. Raises the log's errors, and DecodeError for an invalid record."""
         self.next_offset, _ = self._writer.log_range(self._topic_partition, self.leader_epoch)
         self._latest = LatestRecords(self._writer.undecided(self._topic_partition, self.leader_epoch))
         while self.next_offset < (end := self._writer.log_range(self._topic_partition, self.leader_epoch)[1]):
@@ -119,7 +119,8 @@ class ShardLoader:
             await self._slices.pause()
 
     async def _replay_latest(self) -> None:
-        """Replays what is put aside. Each record is freed at once, since to free all of them takes a long turn."""
+        """Replays the collected records. Each is freed immediately, since freeing them all at once would stall the
+        event loop."""
         committed, self._latest.committed = self._latest.committed, {}
         keys = list(reversed(committed))
         while keys:

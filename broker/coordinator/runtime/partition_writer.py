@@ -1,4 +1,4 @@
-"""What coordinators need of their log: a partition of an internal topic that this node leads.
+"""The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
 
 Every call has the leader epoch that it is for, and fails with NOT_LEADER_OR_FOLLOWER once the partition is in another.
 Listeners get the high watermark with the epoch in which it was reached. A follower may learn of a high watermark after
@@ -24,8 +24,8 @@ class PartitionWriter(Protocol):
     """Methods raise ApiError (NOT_LEADER_OR_FOLLOWER, MESSAGE_TOO_LARGE, ...) or StorageError."""
 
     def is_held_up(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
-        """Returns whether nothing can be appended now, because other work has the log, as the end of a move to another
-        directory does for a moment. Then `go_on` is called as soon as that is over."""
+        """Returns whether appends are blocked by other work on the log, such as the end of a directory move. If so,
+        `go_on` is called when that is over."""
         ...
 
     def append(
@@ -59,7 +59,8 @@ class PartitionWriter(Protocol):
         ...
 
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
-        """Whether no other broker can be the leader by now. A leader that is cut off does not hear of its successor."""
+        """Whether no other broker can have become the leader. A leader in a network partition does not hear of its
+        successor."""
         ...
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:

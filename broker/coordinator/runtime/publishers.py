@@ -1,5 +1,4 @@
-"""Tells coordinators what they need of the metadata: the partitions of their topic that this broker leads, and deleted
-topics.
+"""Publishers that notify the coordinators of leader changes in their internal topics, and of deleted topics.
 
 Each coordinator has one publisher before that of the replicas and others after it. `ResignationPublisher` comes before:
 parked requests fail before the log can be truncated or learn anything from another leader. `ElectionPublisher` comes

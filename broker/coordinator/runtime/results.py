@@ -1,4 +1,4 @@
-"""Answers of coordinators: a response if it is there at once, or else a future of it."""
+"""Helpers for coordinator results, which are either an immediate value or a future."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def gathered(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
 
 
 async def in_portions(items: Sequence[K], size: int, ask: Callable[[Sequence[K]], Answer[list[T]]]) -> list[T]:
-    """Asks about `size` items at a time, lets others run in between, and returns all that was answered."""
+    """Queries `size` items at a time, yielding to the event loop in between, and returns all results."""
     found: list[T] = []
     for some in slices(items, size):
         answer = ask(some)

@@ -70,7 +70,7 @@ class CoordinatorRuntime(Generic[S]):
             self.resign(partition, None)
 
     def partitions(self) -> list[int]:
-        """Returns the partitions whose shards are on this node, in whatever state."""
+        """Returns the partitions whose shards are on this node, in any state."""
         return list(self._contexts)
 
     def state(self, partition: int) -> ShardState | None:

@@ -1,4 +1,4 @@
-"""What all shards of a runtime share: its settings, its counters, and the log, clocks and timers that it is given."""
+"""The context that all shards of a runtime share: settings, counters, the log, clocks and timers."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from protocol.ids import TopicPartition
 S = TypeVar("S", bound=CoordinatorShard)
 
 LOADS_MAX: Final = 4
-"""So many shards load at once, and others wait: a node that is to lead fifty of them would hold parts of fifty logs in
-memory. Kafka loads one at a time, and all wait for the disk with it."""
+"""The number of shards that load concurrently. Without a limit, a node elected for fifty would hold parts of fifty logs
+in memory. Kafka loads one at a time, so all wait while it blocks on the disk."""
 
 
 class RuntimeCounters:

@@ -1,8 +1,8 @@
 """The interface between the runtime and the shards, the coordinators' state machines. Each shard has one partition of
 an internal topic.
 
-A shard is event-sourced. An operation reads the shard's state and returns an Outcome: the records to append, a reply,
-and what the reply depends on. The runtime appends the records and then replays them. *Hard* state changes only in
+A shard is event-sourced. An operation reads the shard's state and returns a CoordinatorResult: the records to append, a
+reply, and the reply's dependencies. The runtime appends the records and then replays them. *Hard* state changes only in
 `replay`, so a shard that is rebuilt from the log equals the one that wrote it. Where the log is compacted, the last
 record of each key has to be enough for that. *Soft* state (parked requests, sessions, timers, a rebalance under way)
 may change in operations, and is lost with leadership.
@@ -24,7 +24,7 @@ from storage.producer_entry import VerificationGuard
 T = TypeVar("T")
 
 OnDone: TypeAlias = Callable[[ErrorCode, int], None]
-"""Called once with (error, now_ms): NONE when the operation's records are committed, or else what went wrong."""
+"""Called once with (error, now_ms). The error is NONE if the operation's records are committed."""
 
 TimerKey: TypeAlias = tuple[str, ...]
 

@@ -1,8 +1,8 @@
-"""Removes from a shard what is over, such as expired offsets, in slices of a few milliseconds.
+"""Removes obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
 
-A shard may have a million entries, and to look at them takes many turns of the event loop. Requests come in between, so
-what was found is looked at again in the turn that removes it. It is removed in full batches, however little each slice
-finds. The next slice waits until a batch is committed. An error ends the sweep, and whoever began it tries again later.
+A shard may have a million entries, so a scan takes many loop iterations. Requests run in between, so each candidate is
+rechecked in the iteration that removes it. Entries are removed in full batches, however few each slice finds, and the
+next slice waits until a batch is committed. An error ends the sweep, and the caller retries later.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ class Sweep(Generic[T]):
         tombstones: Callable[[T], Sequence[CoordinatorRecord]],
         on_end: Callable[[ErrorCode, int], None],
     ) -> None:
-        """`candidates` yields each entry that seems to be over, and None for others. `tombstones` returns the records
-        that remove an entry, or none if it is not over any more. `on_end` is called once, with an error or NONE and the
-        number of entries that were removed."""
+        """`candidates` yields each entry that seems obsolete, and None for others. `tombstones` returns the records
+        that remove an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or NONE and
+        the number of removed entries."""
         self._timers = timers
         self._key = key
         self._candidates = candidates

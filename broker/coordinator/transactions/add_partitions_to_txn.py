@@ -1,12 +1,12 @@
-"""Asks the coordinators of transactions whether partitions are part of a transaction, or has them added.
+"""Asks transaction coordinators to verify that partitions are part of a transaction, or to add them.
 
-A partition's leader asks before a producer's first append there in a transaction (KIP-890). Newer clients leave it to
-this broker to add the partition; partitions that older clients have added are only verified. The coordinator is the
-leader of the partition of `__transaction_state` that the transactional id hashes to. Another broker gets one request at
-a time, and all questions that come meanwhile go into the next. A transactional id has one place in it. A question takes
-that place from one of the same epoch or an older one, because the producer has given up on that.
+A partition's leader asks before a producer's first append to it in a transaction (KIP-890). Newer clients leave adding
+the partition to this broker; for older ones it only verifies. The coordinator is the leader of the
+`__transaction_state` partition that the transactional id hashes to. Each remote broker has one request in flight, and
+calls that arrive meanwhile are batched into the next. A request has one entry per transactional id. A new call replaces
+a queued one of the same or an older epoch, which the producer has given up on.
 
-If there is no answer the error is NETWORK_EXCEPTION, which makes the producer ask again. Counterpart:
+Without a response the error is NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.
 """
 
@@ -149,7 +149,7 @@ class AddPartitionsToTxnManager:
             answered(answer)
 
     def close(self) -> None:
-        """Fails all questions that wait for an answer."""
+        """Fails all pending requests."""
         self._is_closed = True
         for broker in self._brokers.values():
             broker.close()
@@ -157,7 +157,7 @@ class AddPartitionsToTxnManager:
 
 
 class _BrokerQueue:
-    """The questions for another broker."""
+    """The pending requests for another broker."""
 
     def __init__(self, endpoint: Endpoint, link: CoordinatorConnection) -> None:
         self.endpoint = endpoint

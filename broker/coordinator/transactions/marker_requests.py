@@ -1,4 +1,4 @@
-"""Makes WriteTxnMarkers requests for one broker, and reads what the answer says of each partition."""
+"""Builds WriteTxnMarkers requests for one broker, and interprets the result for each partition."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _STATUS_BY_ERROR: Final = {
 
 
 def marker_status(error: ErrorCode) -> MarkerStatus:
-    """Says what an error means. Unexpected errors, of which Kafka dies, are tried again here."""
+    """Classifies an error. Unexpected errors, which are fatal in Kafka, are retried here."""
     return _STATUS_BY_ERROR.get(error, MarkerStatus.RETRY)
 
 

@@ -57,9 +57,9 @@ class LocalMarkers(Protocol):
     """The partitions that this broker leads."""
 
     def write(self, request: WriteTxnMarkersRequest) -> Answer[WriteTxnMarkersResponse]:
-        """Does what the handler of WriteTxnMarkers does, without a connection. Every marker is appended when this
-        returns or soon after, and the answer comes when replicas have it. It never raises; each partition has its error
-        code."""
+        """Handles WriteTxnMarkers locally, without a connection. Every marker is appended by the time this returns or
+        soon after, and the response follows once it is replicated. It never raises; each partition has an error code.
+        """
         ...
 
 
@@ -124,7 +124,7 @@ class MarkerSender:
         self._queues.clear()
         await asyncio.gather(*(queue.close() for queue in queues))
 
-    # ---- where they go
+    # ---- routing
 
     def _leader_of(self, partition: TopicPartition) -> int | None:
         """Returns the leader of a partition, or None if the partition does not exist any more."""
@@ -183,7 +183,7 @@ class MarkerSender:
         for entry in entries:
             self._send_to_leaders(entry)
 
-    # ---- what comes of them
+    # ---- results
 
     def _write_local(self) -> None:
         entries, self._local_entries = self.ready(self._local_entries), []

@@ -58,7 +58,7 @@ class PendingMarkers:
 
 
 class Markers(Protocol):
-    """Has markers written, and does not give up."""
+    """Writes markers, retrying until it succeeds."""
 
     def send(self, pending: PendingMarkers) -> None:
         """Sends the markers of a transaction that has partitions. `on_written` is not called before this returns."""

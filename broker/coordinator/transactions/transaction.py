@@ -60,7 +60,7 @@ class TransactionState(IntEnum):
 
 STATES_BY_TITLE: Final = {state.title: state for state in TransactionState}
 TITLES_NEVER_SEEN: Final = frozenset({"Dead", "PrepareEpochFence"})
-"""The states of Kafka's in which nobody ever sees a transactional id."""
+"""Kafka's states that are never visible to clients."""
 
 
 class ProducerIdAndEpoch(msgspec.Struct, frozen=True):

@@ -58,8 +58,8 @@ class TransactionMarkers:
         self._timeout_ms = timeout_ms
 
     def write(self, request: WriteTxnMarkersRequest) -> Answer[WriteTxnMarkersResponse]:
-        """Writes the markers of a request. Those of one partition are written in their order. The answer comes when all
-        are committed or have failed."""
+        """Writes the markers of a request, in order within each partition. The response follows when all are committed
+        or have failed."""
         count = sum(len(topic.partition_indexes) for each in request.markers for topic in each.topics)
         writing = _MarkerWrites(self._timeout_ms() / 1000)
         if count > APPENDS_PER_SLICE:
@@ -131,7 +131,7 @@ class TransactionMarkers:
                 finish(_code(error))
             elif replica.leads_in(done.result().leader_epoch):
                 writing.wait_for(replica, done.result().info, finish)
-            else:  # The high watermark of another leader says nothing of what was written here.
+            else:  # Another leader's high watermark does not confirm records written here.
                 finish(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
         info.add_done_callback(appended)

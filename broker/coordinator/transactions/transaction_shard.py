@@ -4,8 +4,8 @@ Hard state is the Transaction of each id, as its last record has it (`hard_state
 of transactions that this shard has written itself, and the markers that are being written.
 
 A prepared transaction is completed in three steps: its record is committed, its markers are written, and the record
-that says so is appended. Whoever loads the shard begins anew with the first. Markers are never sent before the decision
-is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half of
+that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent before
+the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half of
 TransactionCoordinator.
 """
 
@@ -140,7 +140,7 @@ class TransactionShard:
             for transactional_id, transaction in self.transactions.items()
         }
 
-    # ---- life
+    # ---- lifecycle
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for transaction in list(self.transactions.values()):

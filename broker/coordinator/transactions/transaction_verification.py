@@ -1,4 +1,4 @@
-"""The terms that produce, the group coordinator and the verifier share when records are appended in a transaction.
+"""The types that produce, the group coordinator and the verifier share when records are appended in a transaction.
 
 Counterparts: TransactionSupportedOperation of AddPartitionsToTxnManager; KIP-890.
 """
@@ -15,7 +15,7 @@ from storage.producer_entry import VerificationGuard
 
 
 class SupportedOperation(Enum):
-    """What the client expects of the broker, as the version of its request tells."""
+    """The operation that the client expects from the broker, derived from its request version."""
 
     VERIFY = "verify"
     """The client has added the partition itself, and does not know TRANSACTION_ABORTABLE."""
@@ -54,7 +54,7 @@ class Verifier(Protocol):
         *,
         asks_again: bool = False,
     ) -> Verifying:
-        """Verifies a transaction in the given partitions. Returns a value if nobody has to be asked, else a coroutine.
+        """Verifies a transaction in the given partitions. Returns a value if no request is needed, else a coroutine.
         `sequences` has the first sequence number to be appended to each partition. If it `asks_again`, it does so for a
         short while when the transaction before this one is not completed yet."""
         ...

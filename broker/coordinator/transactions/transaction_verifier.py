@@ -2,8 +2,7 @@
 
 A log knows of a transaction once it has some of its records. Before the first of them the transaction's coordinator is
 asked. The log gives a guard for that time, which comes back with the append. If the transaction ends meanwhile, the
-guard is no longer valid. So records never come behind the end of their transaction, where nobody would ever complete
-it.
+guard is no longer valid. So records never follow their transaction's marker, which would leave a hanging transaction.
 
 Counterpart: ReplicaManager.maybeSendPartitionsToTransactionCoordinator and handleProduceAppend.
 """

@@ -1,6 +1,6 @@
-"""A member of a classic group: who it is, what it supports, and its requests that are parked.
+"""A member of a classic group: its identity, its protocols, and its parked requests.
 
-The log keeps what GroupMetadataValue has of a member; `awaiting_join`, `awaiting_sync` and `is_new` are soft.
+The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 """
 

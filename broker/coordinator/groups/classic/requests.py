@@ -1,4 +1,4 @@
-"""The requests of the classic membership protocol, on their way from the handlers to the shard."""
+"""Routes the requests of the classic membership protocol from the handlers to the shard."""
 
 from __future__ import annotations
 

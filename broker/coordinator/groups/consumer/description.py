@@ -1,4 +1,4 @@
-"""What ConsumerGroupDescribe tells of a group."""
+"""Builds a group's entry in the ConsumerGroupDescribe response."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Finds the topics that the regular expressions of members match, a few names at a time.
+"""Resolves the regular expressions of members to topics, a few names at a time.
 
-All expressions of a group are looked up at once, so that its members have one rebalance and not several. That is done
-when there is a new one, when topics were created, and now and then. What the member may not see, whose request began
-the search, is left out. Counterparts: TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
+All expressions of a group are resolved together, so that its members rebalance only once. This happens for a new
+expression, after topics are created, and periodically. Topics that the triggering member is not authorized to see are
+left out. Counterparts: TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class PatternSearches:
         """The groups whose patterns are being looked up."""
 
     def check(self, group: ConsumerGroup, pattern: str) -> None:
-        """Raises ApiError for a pattern that makes no sense."""
+        """Raises ApiError for an invalid pattern."""
         if pattern and pattern not in group.pattern_subscribers:
             try:
                 compile_re2(pattern)
@@ -93,7 +93,7 @@ class PatternSearches:
         return search_next_slice(now_ms)
 
     def _record(self, group_id: str, search: _Search, hidden: Hidden, now_ms: int) -> CoordinatorResult[None]:
-        """Records what was found, and begins the next epoch of the group if that is something new."""
+        """Records the matched topics, and bumps the group epoch if they have changed."""
         group = self._groups.get(group_id)
         if group is None:
             return NOTHING
@@ -116,7 +116,7 @@ class PatternSearches:
 
 
 class _Search:
-    """One look at all topics."""
+    """One scan of all topics."""
 
     def __init__(self, texts: Iterable[str], names: Iterable[str], metadata_offset: int) -> None:
         self.metadata_offset = metadata_offset
@@ -126,7 +126,7 @@ class _Search:
             self.found[text] = set()
             try:
                 self._patterns[text] = compile_re2(text)
-            except PatternError as error:  # Another release has taken it.
+            except PatternError as error:  # Another release accepted this pattern.
                 logger.warning("nothing matches the pattern %r: %s", text, error)
         self._names = iter(names)
         self._names_at_once = max(1, MATCHES_PER_SLICE // max(1, len(self._patterns)))

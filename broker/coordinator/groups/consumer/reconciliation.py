@@ -1,8 +1,8 @@
-"""How a member comes from what it has to what the target assignment gives it, one heartbeat after the other.
+"""Reconciles a member's assignment with its target assignment, one heartbeat at a time.
 
-First the member gives up what others are to have. It stays in its epoch until it says that it has done so. Then it goes
-to the epoch of the target assignment, and gets what no other member has any more. It gets the rest when the others have
-given it up. Pure. Counterpart: CurrentAssignmentBuilder.
+First the member revokes the partitions that are moving to others, and stays in its epoch until it confirms that. Then
+it advances to the target assignment's epoch and receives the partitions that no other member owns. It receives the rest
+as the others release them. Pure. Counterpart: CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 
 Reported: TypeAlias = Sequence[TopicPartitions] | None
-"""What a member says that it has. None if it says nothing of it."""
+"""The partitions that a member reports as owned, or None if it reports nothing."""
 
 
 class TargetAssignment(NamedTuple):
@@ -105,7 +105,7 @@ def _without_unsubscribed(member: ConsumerMember, reported: Reported, subscribed
 def _split(
     owned: OwnedPartitions, is_kept: Callable[[Uuid, int], bool]
 ) -> tuple[dict[Uuid, dict[int, int]], dict[Uuid, dict[int, int]]]:
-    """Returns what is kept, and the rest."""
+    """Returns the kept partitions, and the rest."""
     kept: dict[Uuid, dict[int, int]] = {}
     rest: dict[Uuid, dict[int, int]] = {}
     for topic_id, partitions in owned.items():

@@ -1,4 +1,4 @@
-"""The requests of the consumer protocol, on their way from the handlers to the shard."""
+"""Routes the requests of the consumer protocol from the handlers to the shard."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class ConsumerRequests:
         return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
-        """Raises ApiError for a request that makes no sense, whatever its group is."""
+        """Raises ApiError for a request that is invalid regardless of its group."""
         mistake = _validation_error(request, client.api_version)
         if mistake is not None:
             raise ApiError(ErrorCode.INVALID_REQUEST, mistake)

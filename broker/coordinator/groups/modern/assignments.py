@@ -10,14 +10,14 @@ from protocol.ids import Uuid
 T = TypeVar("T")
 
 Partitions: TypeAlias = Mapping[Uuid, frozenset[int]]
-"""What a member is to have. No topic is without partitions."""
+"""A member's target partitions. No topic has an empty set."""
 
 OwnedPartitions: TypeAlias = Mapping[Uuid, Mapping[int, int]]
-"""What a member has: each partition with the member's epoch in which it was assigned."""
+"""A member's owned partitions, each with the member epoch in which it was assigned."""
 
 
 class TopicPartitions(Protocol):
-    """What requests and records have for the partitions of a topic."""
+    """The partitions of a topic, as requests and records list them."""
 
     topic_id: Uuid
     partitions: list[int]

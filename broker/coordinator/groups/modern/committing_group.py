@@ -1,5 +1,5 @@
-"""What consumer and streams groups have in common beyond their epochs: static members, and offsets that members commit
-under their epoch. Share groups have neither."""
+"""The common base of consumer and streams groups: static members, and offset commits fenced by member epoch. Share
+groups have neither."""
 
 from __future__ import annotations
 
@@ -62,13 +62,13 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return True
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """As in a classic group, retention does not begin before the group is empty: the last record of its epoch is
-        from when the last member left. Kafka goes by the age of the offset alone. So what a group had read a while ago,
-        from topics where nothing happens, would be lost before its applications are back."""
+        """As in a classic group, retention starts when the group becomes empty, which is when its last epoch record was
+        written. Kafka uses only the offset's age, so the offsets of idle topics could expire before the applications
+        are back."""
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 
     def check_delete_offsets(self) -> None:
-        """Refuses nobody here: `is_subscribed_to` says which topics are in use."""
+        """Accepts every request; `is_subscribed_to` protects the topics in use."""
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
         if member.epoch < 0 and self.is_empty:

@@ -1,4 +1,4 @@
-"""Counts how many have each of several things, and forgets what nobody has."""
+"""Reference counts by name. An entry is removed when its count reaches zero."""
 
 from __future__ import annotations
 

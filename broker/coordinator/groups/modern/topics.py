@@ -1,9 +1,9 @@
-"""The topics of the metadata, as groups of the newer protocols see them.
+"""Topic metadata for consumer, share and streams groups.
 
-A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. Where the
-hash of the present metadata is another one, the group needs a new assignment. The hash is Apache Kafka's, so that a
-group that changes its coordinator keeps its assignment, whichever of the two programs runs there. Counterparts:
-CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
+A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
+hash of the current metadata differs, the group needs a new assignment. The hash is Apache Kafka's, so that a group
+keeps its assignment when its coordinator moves between the two programs. Counterparts: CoordinatorMetadataImage,
+computeGroupHash and computeTopicHash of Utils; KIP-1101.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _INT64: Final = struct.Struct("<q")
 
 
 class TopicMetadata(NamedTuple):
-    """What an assignment may depend on."""
+    """The topic properties that an assignment may depend on."""
 
     topic: TopicImage
     racks: tuple[frozenset[str], ...]
@@ -34,7 +34,7 @@ class TopicMetadataCache:
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
         self._image = image
         self._metadata: dict[str, TopicMetadata] = {}
-        """What was found out about topics, by name. An entry is valid as long as the image has the same topic."""
+        """Cached metadata by topic name. An entry is valid while the image has the same topic."""
         self.created_offset = -1
         """The offset of the metadata in which the last new topic was."""
 

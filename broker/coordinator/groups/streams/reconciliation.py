@@ -1,6 +1,6 @@
-"""How a member comes from its tasks to those of the target assignment, one heartbeat after the other.
+"""Reconciles a member's tasks with its target assignment, one heartbeat at a time.
 
-First the member gives up the tasks that others are to have, and stays behind the group's epoch until it has done so.
+First the member revokes the tasks that are moving to others, and stays behind the group's epoch until it has done so.
 Then it gets each new task as soon as that is free. No two members run a task at once. No two members of one process
 hold a task in any roles, because they would share its directory. A task that only changes its role stays with the
 member throughout, so that state in memory is not lost. Pure. Counterpart: CurrentAssignmentBuilder.
@@ -25,7 +25,7 @@ class TargetAssignment(NamedTuple):
 
 
 class OtherOwners(NamedTuple):
-    """The hold of the other members on a task, including tasks that they have not given up yet."""
+    """The other members' ownership of a task, including tasks pending revocation."""
 
     run: Callable[[Task], bool]
     hold_in_same_process: Callable[[Task], bool]

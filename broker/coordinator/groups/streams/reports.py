@@ -21,7 +21,7 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatReque
 
 
 def check_request(request: Request) -> None:
-    """Refuses a request that makes no sense, whatever its group is."""
+    """Rejects a request that is invalid regardless of its group."""
     mistake = _validation_error(request)
     if mistake is not None:
         raise ApiError(ErrorCode.INVALID_REQUEST, mistake)

@@ -1,4 +1,4 @@
-"""The requests of the streams protocol, on their way from the handlers to the shard."""
+"""Routes the requests of the streams protocol from the handlers to the shard."""
 
 from __future__ import annotations
 

@@ -85,7 +85,7 @@ def check_names(names: list[str]) -> None:
 
 
 def check_topology(topology: StreamsGroupHeartbeatRequest.Topology) -> None:
-    """Refuses a topology that cannot work, whichever topics exist."""
+    """Rejects a topology that is invalid regardless of the existing topics."""
     if topology.epoch < 0:
         raise ApiError(ErrorCode.STREAMS_INVALID_TOPOLOGY_EPOCH, f"The topology epoch can't be {topology.epoch}.")
     count = len(topology.subtopologies)

@@ -1,4 +1,4 @@
-"""Describes the task of an assignor: the members of a consumer group, the topics, and the partitions for each member.
+"""The assignor interface: the members of a consumer group, the topics, and the partitions for each member.
 
 Counterpart: org.apache.kafka.coordinator.group.api.assignor.
 """

@@ -1,8 +1,8 @@
-"""Evens out members that subscribe to different topics.
+"""Balances the assignment of members that subscribe to different topics.
 
 Each free partition goes to the subscriber of its topic that has the fewest. Then partitions move, one topic after the
-other, from the subscribers with the most to those with the fewest, until no topic has anything left to even out. Ties
-end as they do in Kafka, so both give the same assignment.
+other, from the subscribers with the most to those with the fewest, until no topic can be balanced further. Ties are
+broken as in Kafka, so both give the same assignment.
 
 Counterpart: org.apache.kafka.coordinator.group.assignor.UniformHeterogeneousAssignmentBuilder.
 """
