@@ -1,4 +1,4 @@
-"""docs/rights.md: what each request needs of its sender, from the table of APIs (`make docs`)."""
+"""Generates docs/rights.md, the ACLs that each request requires, from the table of APIs (`make docs`)."""
 
 from __future__ import annotations
 

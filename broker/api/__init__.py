@@ -1,8 +1,8 @@
-"""From a frame to an answer: `api.py` lists the APIs, `dispatch.py` runs them, `handlers/` has one module for each.
+"""Request handling: `api.py` lists the APIs, `dispatch.py` runs them, and `handlers/` has a module for each.
 
-A handler says by its return value when the next request of the connection may start: at once after a response or a
-future (the effect is made, the answer may wait), or at the end of a coroutine. So batches of an idempotent producer
-cannot swap, and a long poll does not hold up a heartbeat. Kafka starts nothing before the answer has left. Where
-clients can see the difference, this broker answers as Kafka does: a batch that has too few in-sync replicas waits, and
-is not refused, while earlier batches of its connection wait for them.
+A handler's return value determines when the connection's next request may start: immediately after a response or a
+future (the request has taken effect), or when a coroutine ends. So batches of an idempotent producer cannot be
+reordered, and a long poll does not block a heartbeat. Kafka starts no request until the previous response is sent.
+Where clients could notice the difference, this broker behaves like Kafka: a batch with too few in-sync replicas waits
+instead of failing while earlier batches of its connection wait for replication.
 """

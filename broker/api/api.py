@@ -1,11 +1,9 @@
-"""THE table of what this node answers: an API stands here if and only if it is served.
+"""The table of APIs: the node serves an API if and only if it is listed here.
 
-The table's rows name a handler module (`broker.api.handlers.<name>`, imported when its first request comes) and say on
-which listeners the API is answered, and what its sender needs there. Several rows may share a module: what the active
-controller decides, every broker forwards to it in one way (`forwarded`), and every controller takes in one way
-(`controller_request`).
-Version ranges are those of the protocol's own table (`protocol.apis`) up to the highest stable one, unless a row
-narrows them. What ApiVersions advertises is derived from here, so it cannot promise more.
+Each row gives the handler module (`broker.api.handlers.<name>`, imported on the first request), the listeners that
+serve the API, and the ACLs required on each. Rows may share a module: for requests that the active controller handles,
+brokers use `forwarded` and controllers use `controller_request`. Version ranges come from `protocol.apis`, up to the
+highest stable version. ApiVersions is derived from this table, so it advertises only supported versions.
 """
 
 from __future__ import annotations
@@ -26,7 +24,7 @@ class ListenerKind(Enum):
 
 
 class ListenerAcls(NamedTuple):
-    """The listeners on which an API is answered, each with what the sender needs there."""
+    """The required ACLs on each kind of listener; None where the API is not served."""
 
     broker: RequiredAcls | None = None
     controller: RequiredAcls | None = None
@@ -51,16 +49,15 @@ def at_both(broker: RequiredAcls, controller: RequiredAcls) -> ListenerAcls:
 class Api:
     key: int
     served: ListenerAcls
-    """Where it is answered, and to whom. So no API is answered without a word on that."""
+    """Mandatory, so that no API is served without declaring its ACLs."""
     on_broker: str | None = None
-    """The handler's module on listeners of brokers, if it is another."""
+    """The handler module on broker listeners, if it differs from `name`."""
     on_controller: str | None = None
-    """The handler's module on listeners of controllers, if it is another."""
+    """The handler module on controller listeners, if it differs from `name`."""
     lowest_advertised: int | None = None
-    """The lowest version that ApiVersions names, where that must be lower than what is served."""
+    """The minimum version in ApiVersions, if it must be lower than the lowest supported one."""
     cancel_on_disconnect: bool = False
-    """Whether a request that waits is given up when its client disconnects. That is for reads, which hold no
-    promise."""
+    """Whether a waiting request is cancelled when its client disconnects. Only reads can be."""
 
     @property
     def name(self) -> str:
@@ -77,7 +74,7 @@ class Api:
         return required
 
     def dispatcher_acls(self, kind: ListenerKind) -> tuple[RequiredAcl, ...]:
-        """Returns what has to be checked before the handler gets a request."""
+        """Returns the ACLs to check before the handler runs."""
         is_checked_later = kind is ListenerKind.CONTROLLER and self.on_controller in BY_CONTROLLER
         return () if is_checked_later else self.required_acls(kind).whole
 
@@ -87,7 +84,7 @@ class Api:
 
     @property
     def highest_version(self) -> int:
-        """The highest version that is served, which is none that may still change."""
+        """The highest stable version."""
         return APIS[self.key].highest_stable
 
     @property
@@ -105,15 +102,15 @@ TOKENS: Final = "delegation_token_changes"
 SHARE_STATE: Final = "share_state"
 
 BY_CONTROLLER: Final = frozenset({RAFT, CONTROL, HEARTBEAT, ACLS})
-"""Handlers that give requests to `ControllerRequests`. That is where the needs are checked, since requests come there
-from brokers as well, with who sent them at first."""
+"""Handlers that pass requests to `ControllerRequests`. It checks the ACLs itself, because it also receives requests
+that brokers forward with their original principal."""
 
 _ACT: Final = requires(of_cluster(Operation.CLUSTER_ACTION))
-"""Only brokers and controllers may ask."""
+"""For requests between nodes."""
 _ALTER: Final = requires(of_cluster(Operation.ALTER))
 _DESCRIBE: Final = requires(of_cluster(Operation.DESCRIBE))
 _CREATE_TOKENS: Final = requires(each=[RequiredAcl(Operation.CREATE_TOKENS, ResourceType.USER)])
-"""For others; everybody may make their own."""
+"""Required only to create a token for another user."""
 
 
 def _group(operation: Operation) -> RequiredAcl:
@@ -328,5 +325,5 @@ TABLE: Final = (
 
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:
-    """Returns the APIs that are answered on listeners of a kind, by key and in the order of keys."""
+    """Returns the APIs of one kind of listener, by key and sorted."""
     return {api.key: api for api in sorted(TABLE, key=lambda api: api.key) if api.served.at(kind) is not None}

@@ -1,13 +1,14 @@
-"""How long a client has to pause for what its request has used, as its answer tells it.
+"""Charges requests to client quotas, and computes the throttle time of responses.
 
-The answer leaves at once, and the connection starts no further request until the pause is over. Of bytes and time, the
-longer pause counts; of a forwarded request, also what the controller says. What nodes ask each other is exempt.
+The response is sent immediately, and the connection starts no further request until the throttle time is over. The
+longest delay applies: that of the byte rate, of the request quota, or of the controller for a forwarded request.
+Requests between nodes are exempt.
 
-A request's time is the work until its answer is there, on the event loop: 100 % is all that one loop can do. Waiting
-and sending do not count. Reading the request counts, unless it has more than `LONG_REQUEST_BYTES` and no records.
+A request's time is its work on the event loop until the response is ready, so 100 % is one fully busy loop. Waiting and
+sending do not count. Decoding counts, unless the request exceeds `LONG_REQUEST_BYTES` and has no records.
 
-`Dispatcher` calls this for every response while quotas are set, and never else. Counterpart: RequestHandlerHelper, and
-what KafkaApis does after a Produce and a Fetch.
+`Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
+Produce and Fetch in KafkaApis.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _FIELD: Final = "throttle_time_ms"
 
 
 class Charges:
-    """What is known of a request for which its client is to be charged."""
+    """The quota accounting of one request."""
 
     __slots__ = ("_begun_s", "_monotonic", "_quotas", "_spent_s", "body_bytes", "client", "is_charged", "is_exempt")
 
@@ -50,22 +51,22 @@ class Charges:
         self._quotas = quotas
         self._monotonic: Callable[[], float] = context.node.clock.monotonic
         self._begun_s: float | None = begun_s
-        """Since when the event loop has worked on the request; None while it waits."""
+        """When the event loop began its current work on the request; None while the request waits."""
         self._spent_s = 0.0
         self.client = context.origin.client
         self.body_bytes = body_bytes
-        # Before a client has logged in, nobody knows whose time it is.
+        # Before authentication there is no user to charge.
         self.is_exempt = is_exempt or context.api_key in _EXEMPT or context.connection.authentication is not None
         self.is_charged = False
 
     @property
     def spent_percent(self) -> float:
-        """For how long the event loop has worked on the request, in hundredths of a second."""
+        """The event loop's time for the request, in hundredths of a second."""
         working_s = 0.0 if self._begun_s is None else self._monotonic() - self._begun_s
         return (self._spent_s + working_s) * PERCENT
 
     def pause(self) -> None:
-        """Says that the request waits from now on. That time is nobody's."""
+        """Stops the timer while the request waits."""
         if self._begun_s is not None:
             self._spent_s += self._monotonic() - self._begun_s
             self._begun_s = None
@@ -74,20 +75,20 @@ class Charges:
         self._begun_s = self._monotonic()
 
     async def time(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Runs the coroutine, and counts the time in which the event loop works on it."""
+        """Runs the coroutine and counts only its time on the event loop."""
         result: T = await _Timed(coroutine, self)
         return result
 
     @property
     def fetch_max_bytes(self) -> float:
-        """How much a consumer may get at once. After more it would always have to pause, and never get anything."""
+        """The largest fetch that the quota allows. A larger one would always be throttled and never return data."""
         return math.inf if self.is_exempt else self._quotas.fetch.most_at_once(*self.client)
 
     def fetched(self, response_size: Callable[[], int]) -> int:
-        """Charges a consumer for the bytes of its answer, unless it has to pause. Then it gets none now. Returns for
-        how many milliseconds it has to."""
+        """Charges a consumer for its response and returns the throttle time in ms. A throttled consumer gets no data
+        and is not charged for it."""
         quotas, self.is_charged = self._quotas, True
-        size = response_size() if quotas.fetch.is_active else 0  # Telling it takes as long as encoding the answer.
+        size = response_size() if quotas.fetch.is_active else 0  # Computing the size is as slow as encoding.
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         bytes_ms = quotas.fetch.record(*self.client, size)
         if request_ms or bytes_ms:
@@ -95,8 +96,7 @@ class Charges:
         return self._longest_throttle_ms((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
     def delivered(self, size: int) -> int:
-        """Charges a member of a share group for records that it gets in any case. Returns for how many milliseconds it
-        has to pause afterwards."""
+        """Charges a share group member for records that it gets in any case. Returns the throttle time in ms."""
         quotas, self.is_charged = self._quotas, True
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         return self._longest_throttle_ms(
@@ -104,8 +104,8 @@ class Charges:
         )
 
     def answered(self, reported_ms: int) -> int:
-        """Charges the client, unless that is done. Returns for how many milliseconds it has to pause. `told_ms` is what
-        the response says already."""
+        """Charges the client once, and returns the throttle time in ms. `reported_ms` is the one already in the
+        response."""
         quotas = self._quotas
         if self.is_exempt:
             quotas.record_exempt(self.spent_percent)
@@ -118,7 +118,7 @@ class Charges:
         return self._longest_throttle_ms((quotas.mutations, reported_ms), (quotas.request, request_ms))
 
     def unanswered(self) -> int:
-        """Does what `answered` does for a Produce without an answer. Its time is exempt, and its bytes are not."""
+        """Like `answered`, for a Produce with acks=0. Only its bytes are charged, not its time."""
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
 
@@ -126,7 +126,7 @@ class Charges:
         return self._quotas.produce.record(*self.client, self.body_bytes)
 
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
-        """Returns the longest pause, and counts it for the quota that it is due to."""
+        """Returns the longest throttle time, and records it for the quota that caused it."""
         quota, throttle_ms = max(pauses, key=lambda pause: pause[1])
         if throttle_ms:
             quota.throttled(*self.client, throttle_ms)
@@ -157,8 +157,7 @@ class _Timed:
 def apply_throttle(
     response: Message | EncodedResponse | Parts, context: AnyContext, stats: RequestStats
 ) -> Message | EncodedResponse | Parts:
-    """Charges the client for its request, and has its connection pause if it has to. Returns the response that says
-    so."""
+    """Charges the client, throttles its connection if necessary, and returns the response with the throttle time."""
     charges = context.charges
     assert charges is not None
     throttle_ms = charges.answered(getattr(response, _FIELD, 0))
@@ -167,7 +166,7 @@ def apply_throttle(
     context.connection.throttle(throttle_ms)
     stats.throttle(throttle_ms / 1000)
     if isinstance(response, list):
-        # Of the answers that handlers write themselves, only that to a Produce lacks it. There it is the last field.
+        # Among handler-encoded responses, only Produce lacks the throttle time, which is its last field.
         (result,) = response
         assert isinstance(result, bytearray)
         end = len(result) - (response_header_version(context.api_key, context.api_version) >= 1)
@@ -184,6 +183,6 @@ def apply_throttle(
 
 @cache
 def _begins_with_throttle_time(api_key: int, version: int) -> bool:
-    """Whether responses of this version have the field. Where some are encoded ahead, it is the first one."""
+    """Whether this version's responses have the field. In pre-encoded responses it comes first."""
     cls: Any = response_class(api_key)
     return encode(cls(throttle_time_ms=-1), version).startswith(b"\xff" * 4)

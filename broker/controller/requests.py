@@ -76,7 +76,7 @@ class ControllerRequests:
             if request.SPEC.key in CHANGES_OF_ACLS:
                 return _failed(ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer"))
             return self._decide(request, version, origin)
-        from broker.controller.authorization import Requester, permitted  # an open node never needs it
+        from broker.controller.authorization import Requester, permitted  # only needed with an authorizer
 
         try:
             self._check(request, origin)

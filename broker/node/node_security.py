@@ -155,7 +155,7 @@ class NodeSecurity:
 
     def _demands(self, secured: _SecuredListener) -> SaslListenerConfig:
         """Returns a listener's SASL settings. Raises CredentialsError."""
-        from broker.security.sasl_config import LoginContext, SaslListenerConfig  # an open node does without it
+        from broker.security.sasl_config import LoginContext, SaslListenerConfig  # only needed with TLS or SASL
 
         clock, random, _, executor, *_ = self._environment
         surroundings = LoginContext(clock, random, executor.lane("credentials"), self._image)

@@ -131,7 +131,7 @@ class Authorizer:
         )
 
     def allows_some(self, origin: Origin, operation: Operation, resource: ResourceType) -> bool:
-        """Whether there can be a resource of the type to which the sender may do this."""
+        """Whether the sender is authorized for at least one possible resource of the type."""
         return self.allows(origin, operation, resource, ANY_NAME, log=False, references=0) or self._acls.allows_some(
             origin.principal, java_address(origin.client_host), operation, resource
         )

@@ -15,7 +15,7 @@ def new_authorizer(config: NodeConfig) -> Authorizer | None:
     """Returns None where everybody may do everything."""
     if not has_authorizer(config):
         return None
-    from broker.security.authorizer import Authorizer  # an open node never needs it
+    from broker.security.authorizer import Authorizer  # only needed with an authorizer
     from broker.security.mechanisms import as_java_reads
 
     names = super_users(config)

@@ -61,7 +61,7 @@ class ListenerSecurity:
         """Returns what `adopt` takes. This reads files, and may be done on any thread. Raises CredentialsError."""
         if not self.is_over_tls:
             return None
-        from broker.security.tls_state import load_tls_state  # an open node does without it
+        from broker.security.tls_state import load_tls_state  # only needed with TLS or SASL
 
         return load_tls_state(properties, self._read, self._now_ms)
 

@@ -1,4 +1,4 @@
-"""CreateAcls and DeleteAcls (API keys 30 and 31), versions 1-3: the active controller decides."""
+"""CreateAcls and DeleteAcls (API keys 30 and 31), versions 1-3: handled by the active controller."""
 
 from __future__ import annotations
 

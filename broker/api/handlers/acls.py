@@ -1,4 +1,4 @@
-"""What the requests about ACLs have in common: those that name no kind of something are not even read.
+"""Validation for the ACL APIs: a request with an UNKNOWN enum value counts as malformed.
 
 Counterpart: the checks in the constructors of Kafka's requests.
 """

@@ -1,6 +1,6 @@
-"""AddOffsetsToTxn (API key 25), versions 0-4: makes the offsets of a group part of a transaction.
+"""AddOffsetsToTxn (API key 25), versions 0-4: adds a group's offsets to a transaction.
 
-To the coordinator that is one more partition: the group's, of `__consumer_offsets`. Counterpart:
+The coordinator adds the group's partition of `__consumer_offsets` like any other. Counterpart:
 KafkaApis.handleAddOffsetsToTxnRequest.
 """
 
@@ -19,7 +19,7 @@ from protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffs
 
 FENCED_VERSION: Final = 2
 CLIENT_VERSION: Final = 0
-"""Producers of transaction.version 2 have no use for this request."""
+"""Producers do not send this request with transaction.version 2."""
 
 
 def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> Answer[AddOffsetsToTxnResponse]:

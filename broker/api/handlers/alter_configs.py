@@ -1,6 +1,6 @@
 """AlterConfigs (API key 33), versions 0-2, the legacy call: all of a resource's configuration is replaced.
 
-As IncrementalAlterConfigs, but levels of logs cannot be changed this way. Counterpart: ConfigAdminManager (KIP-133).
+Unlike IncrementalAlterConfigs, it cannot change log levels. Counterpart: ConfigAdminManager (KIP-133).
 """
 
 from __future__ import annotations

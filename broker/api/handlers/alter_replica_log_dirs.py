@@ -1,6 +1,6 @@
-"""AlterReplicaLogDirs (API key 34), versions 1-2: has partitions lie in another log directory of this broker (KIP-113).
+"""AlterReplicaLogDirs (API key 34), versions 1-2: moves partitions to another log directory of this broker (KIP-113).
 
-The answer says whether a move was begun; DescribeLogDirs, how far it is. Counterpart:
+The response says whether a move has started; DescribeLogDirs shows its progress. Counterpart:
 ReplicaManager.alterReplicaLogDirs.
 """
 
@@ -25,7 +25,7 @@ def handle(request: AlterReplicaLogDirsRequest, context: RequestContext) -> Alte
 
 
 def _requested_paths(request: AlterReplicaLogDirsRequest) -> dict[TopicPartition, str]:
-    """Returns the paths by partition. Of a partition that is named twice the last one counts."""
+    """Returns the paths by partition. For a duplicate partition the last entry wins."""
     return {
         TopicPartition(topic.name, partition): directory.path
         for directory in request.dirs

@@ -1,9 +1,9 @@
-"""ApiVersions (API key 18), versions 0-5: what this node serves on the listener, and the cluster's features.
+"""ApiVersions (API key 18), versions 0-5: the APIs of this listener, and the cluster's features.
 
-A version we do not know is answered in version 0 before it comes here (`broker.api.dispatch`). Versions 3 and later
-name the client's software (KIP-511), which must look like a name; before 4, features whose lowest level is 0 are left
-out, since clients of that time cannot read them (KAFKA-17492). From 5 on, clients may say which broker of which cluster
-they mean. One that has reached another broker begins anew with its bootstrap servers.
+`broker.api.dispatch` handles unknown versions. From version 3, the client sends its software name and version, which
+are validated (KIP-511). Before version 4, features with a minimum level of 0 are omitted, because those clients cannot
+parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it expects, and bootstraps again
+if it has reached another.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
-"""Clients push metrics to whoever has these APIs. They stay away where nobody could read them."""
+"""Clients push metrics to any broker that advertises these APIs, so they are hidden when metrics are off."""
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 

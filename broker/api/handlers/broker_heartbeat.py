@@ -1,6 +1,6 @@
-"""BrokerHeartbeat (API key 63), versions 0-2, on a controller's listener: a broker says that it is alive (KIP-631).
+"""BrokerHeartbeat (API key 63), versions 0-2, on a controller listener: keeps a broker's session alive (KIP-631).
 
-Its connection is watched from then on: when it breaks, so may the broker have. Counterpart:
+The connection is then watched, because its loss may mean that the broker has died. Counterpart:
 ControllerApis.handleBrokerHeartBeatRequest.
 """
 

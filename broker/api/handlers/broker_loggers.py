@@ -1,7 +1,7 @@
-"""The levels of this process's logs as a configuration resource (KIP-412): shown and changed at once, never stored.
+"""Log levels as a configuration resource (KIP-412). Changes apply immediately and last until the node stops.
 
-A logger here is a subsystem of `broker.environment.logs`; `root` stands for all that has no level of its own. Changes
-last until the node stops. Counterpart: RuntimeLoggerManager, LoggingController.
+A logger here is a subsystem of `broker.environment.logs`; `root` covers all subsystems without their own level.
+Counterpart: RuntimeLoggerManager, LoggingController.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ ROOT: Final = "root"
 SET: Final = 0
 DELETE: Final = 1
 
-# Kafka's names of levels; it has a TRACE and a FATAL where Python has none.
+# Kafka's level names. Python has no TRACE or FATAL.
 _LEVELS: Final = {
     "TRACE": logging.DEBUG,
     "DEBUG": logging.DEBUG,
@@ -39,7 +39,7 @@ Change = tuple[str, int, str | None]
 
 
 def levels(wanted: Sequence[str] | None) -> dict[str, str]:
-    """Returns the level in force of each logger that is asked for; None asks for all."""
+    """Returns the effective level of each requested logger, or of all for None."""
     return {
         name: _NAMES.get(logs.level_of(_subsystem(name)), "FATAL")
         for name in (ROOT, *logs.SUBSYSTEMS)

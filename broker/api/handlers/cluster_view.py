@@ -1,7 +1,6 @@
-"""The metadata image as clients of one listener see it: brokers by the endpoint they can reach, replicas that are
-alive.
+"""The metadata image as seen from one listener: reachable brokers and live replicas.
 
-Pure functions of an image, shared by the handlers that describe topics and brokers. Counterpart: KRaftMetadataCache.
+These pure functions are shared by the handlers that describe topics and brokers. Counterpart: KRaftMetadataCache.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ def endpoint(image: MetadataImage, broker_id: int, listener_name: str) -> Endpoi
 def reachable_brokers(
     image: MetadataImage, listener_name: str, *, fenced: bool = False
 ) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
-    """Yields the brokers that have the listener, in the order of ids. Fenced ones come only on demand."""
+    """Yields the brokers that have the listener, sorted by id. Fenced brokers are included only on request."""
     for broker_id in sorted(image.cluster.brokers):
         broker = image.cluster.brokers[broker_id]
         where = broker.listeners.get(listener_name)

@@ -1,6 +1,6 @@
-"""The topics for which a client commits a group's positions, by name or by id, alone or in a transaction.
+"""The topics of an offset commit, by name or by id, with or without a transaction.
 
-Only positions in partitions that exist are taken. The coordinator does not hear of the others.
+Only offsets of existing partitions reach the coordinator.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ TopicResult = TypeVar(
 def split_committable(
     topics: Sequence[Topic], context: RequestContext, *, by_id: bool
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
-    """Returns what can be committed, with the names of the topics, and the rest with the reasons."""
+    """Splits topics into committable ones, with their names resolved, and error results for the rest."""
     image = context.node.metadata.image.topics
     found = [image.by_id.get(topic.topic_id) if by_id else image.by_name.get(topic.name) for topic in topics]
-    # A topic that is not known by its id has no name that could be asked for.
+    # An unknown topic id has no name to authorize.
     names = [topic.name if known is None else known.name for topic, known in zip(topics, found, strict=True)]
     hidden = context.refused(Operation.READ, ResourceType.TOPIC, filter(None, names) if by_id else names, str)
     accepted: list[Topic] = []
@@ -53,8 +53,7 @@ def split_committable(
 
 
 def merge_results(refused: Sequence[TopicResult], committed: Sequence[TopicResult]) -> list[TopicResult]:
-    """Returns one entry a topic, though some of its partitions were refused here and others taken by the
-    coordinator."""
+    """Merges the local errors and the coordinator's results into one entry per topic."""
     topics: dict[tuple[Uuid, str], TopicResult] = {}
     for topic in chain(refused, committed):
         present = topics.setdefault((topic.topic_id, topic.name), topic)

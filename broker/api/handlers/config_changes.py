@@ -1,9 +1,8 @@
-"""What a broker does with changes of configuration before the controller stores them.
+"""The broker's validation of configuration changes, before the controller stores them.
 
-What concerns one broker alone must come to that broker, which is the only one that can tell what it bears. So a
-broker's id is checked here, and so is whether this node could go on with what its own configuration, or the default of
-all brokers, would become. Each resource is checked alone; the answers are in the order of the request. Counterpart:
-ConfigAdminManager.
+A change for one broker must be sent to that broker, because only it can validate the result. So this module checks the
+broker id, and whether this node could run with its new configuration or the new cluster default. Each resource is
+checked separately, and results are in request order. Counterpart: ConfigAdminManager.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsRes
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
 
 RESOURCES_AT_ONCE: Final = 100
-"""How many resources are checked without a look at the clock."""
+"""The number of resources checked between clock reads."""
 
 
 BrokerChange: TypeAlias = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
@@ -53,11 +52,11 @@ Response = TypeVar("Response", AlterConfigsResponse, IncrementalAlterConfigsResp
 def alter(
     request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
 ) -> HandlerResult:
-    """Gives the controller what it has to store, and answers for every resource.
+    """Forwards the changes that must be stored to the controller, and returns a result for every resource.
 
-    `is_done_here` checks a resource, or raises ApiError. It returns whether the controller has nothing to do for it.
-    Who may not alter brokers is refused before that: checks read the files that settings name, and tell what is wrong
-    with them."""
+    `is_done_here` validates a resource or raises ApiError, and returns whether the controller can be skipped. Broker
+    resources are authorized first, because validation reads the files that settings name and reports on them.
+    """
 
     def is_done(resource: Any) -> bool:
         _authorize(resource, context)
@@ -69,7 +68,7 @@ def alter(
 
 
 def _authorize(resource: NamedResource, context: RequestContext) -> None:
-    """Raises ApiError. The rights to other resources are the controller's to check."""
+    """Raises ApiError. The controller authorizes the other resource types."""
     if resource.resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         context.require(Operation.ALTER_CONFIGS, AclResource.CLUSTER)
 
@@ -77,7 +76,7 @@ def _authorize(resource: NamedResource, context: RequestContext) -> None:
 async def _alter_stores(
     request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
 ) -> Any:
-    """Does the same once the keys and certificates that are named have been read, which takes a moment."""
+    """Like `_alter`, after loading the key stores and certificates that the request names."""
     problems: dict[int, ApiError] = {}
     for resource in request.resources:
         if resource.resource_type == ResourceType.BROKER:
@@ -90,7 +89,7 @@ async def _alter_stores(
             except ConfigError as error:
                 problems[id(resource)] = ApiError(ErrorCode.INVALID_REQUEST, str(error))
             except ApiError:
-                pass  # `is_done_here` finds the same, and more.
+                pass  # `is_done_here` reports the same error.
 
     def is_done(resource: Any) -> bool:
         is_done = is_done_here(resource)
@@ -131,8 +130,7 @@ async def _alter_slowly(
 def _split_resources(
     resources: Sequence[R], is_done_here: Callable[[R], bool]
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
-    """Splits the resources into those that need no controller, by their places in the request and with their errors,
-    and all others."""
+    """Splits resources into those finished locally (their errors by request index) and those for the controller."""
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
     finished: dict[int, ApiError | None] = {}
     others: list[R] = []
@@ -153,7 +151,7 @@ def _split_resources(
 def _merge_results(
     request: Request, response: Response, finished: Mapping[int, ApiError | None]
 ) -> Generator[None, None, Response]:
-    """Adds what was finished here to the controller's answer, in the order of the request."""
+    """Merges the local results into the controller's response, in request order."""
     stored = {(each.resource_type, each.resource_name): each for each in response.responses}
     responses = []
     for place, resource in enumerate(request.resources):
@@ -186,7 +184,7 @@ def check_own_id(name: str, context: AnyContext) -> None:
 
 
 def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
-    """Returns what is stored for a broker, or for all by default, as far as this node can use it."""
+    """Returns the stored settings of a broker, or the cluster default, that this node can use."""
     stored = context.node.metadata.image.configs.of(ConfigResource(ResourceType.BROKER, name))
     return usable_settings(stored, is_cluster_default=not name)
 
@@ -211,7 +209,7 @@ def settings_after(resource: BrokerChange, stored: Mapping[str, str]) -> dict[st
 
 
 def check_broker(resource: BrokerChange, context: RequestContext) -> None:
-    """Raises ApiError if this broker, or all by default, could not have the settings."""
+    """Raises ApiError if the settings are invalid for this broker, or as the cluster default."""
     name = resource.resource_name
     if name:
         check_own_id(name, context)
@@ -220,5 +218,5 @@ def check_broker(resource: BrokerChange, context: RequestContext) -> None:
     try:
         layers.check_broker(settings, stored, is_cluster_default=not name)
     except ConfigError as error:
-        # Clients have learnt this code for what is well-formed and cannot be applied (KAFKA-13609).
+        # Clients expect this code for a well-formed change that cannot be applied (KAFKA-13609).
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from error

@@ -1,7 +1,6 @@
 """ConsumerGroupDescribe (API key 69), versions 0-1: consumer groups with their members and assignments (KIP-848).
 
-Where the consumer protocol is switched off, DescribeGroups tells of them. Counterpart:
-KafkaApis.handleConsumerGroupDescribe.
+If the consumer protocol is disabled, DescribeGroups describes them. Counterpart: KafkaApis.handleConsumerGroupDescribe.
 """
 
 from __future__ import annotations

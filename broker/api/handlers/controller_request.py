@@ -1,7 +1,7 @@
-"""What the active controller decides, on a controller's listener: from brokers, from controllers, and from tools that
-have found the controllers. Others refuse with NOT_CONTROLLER, and whoever asked looks for the active one again.
+"""Requests for the active controller on a controller listener, from brokers, controllers and admin tools.
 
-Counterpart: ControllerApis.
+A standby responds with NOT_CONTROLLER, and the sender looks up the active controller again. Counterpart:
+ControllerApis.
 """
 
 from __future__ import annotations

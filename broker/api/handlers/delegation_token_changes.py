@@ -1,5 +1,5 @@
 """CreateDelegationToken (API key 38), versions 1-3, RenewDelegationToken (39) and ExpireDelegationToken (40), versions
-1-2: the controller decides.
+1-2: handled by the controller.
 
 Counterpart: KafkaApis.handleCreateTokenRequest, handleRenewTokenRequest and handleExpireTokenRequest, and those of
 ControllerApis.

@@ -1,8 +1,8 @@
-"""What the APIs of delegation tokens have in common: who may ask for them at all, and what they are told otherwise.
+"""Authorization and error responses shared by the delegation token APIs.
 
-Who has logged in with a token may not, nor who has not logged in (KIP-48). The active controller sees to the first
-again when a request comes in an envelope, and to the right to make tokens for others: of the connection that the client
-has it knows nothing. Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
+Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). For a forwarded
+request, the active controller repeats the token check and authorizes creating tokens for other users; it knows nothing
+about the client's connection. Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def may_ask(context: AnyContext) -> bool:
 
 
 def refusal(request: TokenRequest, version: int, origin: Origin, authorizer: Authorizer | None) -> Message | None:
-    """Returns the answer to a request that the active controller must not have; None if it may."""
+    """Returns the error response if the request must not reach the active controller, otherwise None."""
     if origin.is_by_token:
         return not_allowed(request, version, origin)
     if not isinstance(request, CreateDelegationTokenRequest):
@@ -53,7 +53,7 @@ def refusal(request: TokenRequest, version: int, origin: Origin, authorizer: Aut
 
 
 def not_allowed(request: TokenRequest, version: int, origin: Origin) -> Message:
-    """Returns the answer to whoever may not ask."""
+    """Returns the response for a client that may not use the token APIs."""
     code = ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
     if isinstance(request, CreateDelegationTokenRequest):
         return _not_created(request, version, origin, code)
@@ -77,7 +77,7 @@ def _owner(request: CreateDelegationTokenRequest, origin: Origin) -> str:
 def _not_created(
     request: CreateDelegationTokenRequest, version: int, origin: Origin, code: ErrorCode
 ) -> CreateDelegationTokenResponse:
-    """It names the owner and who asks all the same."""
+    """Even the error response names the owner and the requester."""
     owner_type, owner_name = split_principal(_owner(request, origin))
     response = CreateDelegationTokenResponse(
         error_code=code,

@@ -1,7 +1,7 @@
-"""DeleteGroups (API key 42), versions 0-3: empty groups, and all of their offsets, are removed (KIP-229).
+"""DeleteGroups (API key 42), versions 0-3: deletes empty groups and their offsets (KIP-229).
 
-Apache Kafka writes what all groups of a partition need as one batch, and fails for all where that is too large. Here
-many groups go a few at a time.
+Apache Kafka writes the tombstones of all groups of a partition as one batch, and fails all of them if it is too large.
+Here groups are deleted a few at a time.
 """
 
 from __future__ import annotations

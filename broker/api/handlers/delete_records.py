@@ -1,9 +1,9 @@
-"""DeleteRecords (API key 21), versions 0-2: moves where partitions begin, so that what was before is served no more.
+"""DeleteRecords (API key 21), versions 0-2: advances the log start offsets of partitions (KIP-107).
 
-The offset -1 means the high watermark. The answer leaves when the new beginning is on disk here and every other replica
-that is alive has it, or with REQUEST_TIMED_OUT. Segments that lie below go with the next round of retention. Internal
-topics, and those that are compacted only, refuse (KIP-107). Counterpart: ReplicaManager.deleteRecords,
-Partition.deleteRecordsOnLeader, DelayedDeleteRecords; there the beginning is on disk within a minute.
+Offset -1 means the high watermark. The response is sent when the new start offset is on disk here and every other live
+replica has it, or with REQUEST_TIMED_OUT. The next retention run deletes the segments below it. Internal and
+compact-only topics are rejected. Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader,
+DelayedDeleteRecords; Kafka checkpoints the offset within a minute.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ NO_LOW_WATERMARK: Final = -1
 
 
 class _Deletion:
-    """The deletion of records in one partition. `offset` is where its log will begin, once that is known."""
+    """The deletion in one partition. `offset` is the new log start offset, once it is known."""
 
     __slots__ = ("answer", "offset", "replica")
 
@@ -67,7 +67,7 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
 
 
 def _requested_offsets(request: DeleteRecordsRequest) -> dict[str, dict[int, int]]:
-    """Returns offsets by partition and topic. What is named twice counts as it was named last."""
+    """Returns offsets by topic and partition. For duplicates the last entry wins."""
     requested: dict[str, dict[int, int]] = {}
     for topic in request.topics:
         for each in topic.partitions:
@@ -85,7 +85,7 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
 
 
 def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] | None:
-    """A future where a write to a slow disk is under way."""
+    """Returns a future if a write to a slow disk is in progress."""
     if not deletion.replica.is_writing:
         _delete(deletion, offset)
         return None
@@ -128,7 +128,7 @@ async def _finish_later(
 def _finish(
     deletions: list[_Deletion], timeout_ms: int, response: DeleteRecordsResponse, context: RequestContext
 ) -> HandlerResult:
-    """Answers once the new beginnings are on disk here, and every other replica that is alive has them."""
+    """Responds once the new start offsets are on disk here and every other live replica has them."""
     made = [deletion for deletion in deletions if deletion.offset is not None]
     if not made:
         return response

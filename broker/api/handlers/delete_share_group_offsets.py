@@ -1,4 +1,4 @@
-"""DeleteShareGroupOffsets (API key 92), version 0: a share group without members forgets topics (KIP-932)."""
+"""DeleteShareGroupOffsets (API key 92), version 0: deletes topics' offsets from an empty share group (KIP-932)."""
 
 from __future__ import annotations
 

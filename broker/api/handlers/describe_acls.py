@@ -1,6 +1,6 @@
-"""DescribeAcls (API key 29), versions 1-3: the ACLs that a filter fits, by the resources that they are about.
+"""DescribeAcls (API key 29), versions 1-3: the ACLs that match a filter, grouped by resource.
 
-SECURITY_DISABLED where there is no authorizer. Counterpart: AclApis.handleDescribeAcls.
+Without an authorizer it returns SECURITY_DISABLED. Counterpart: AclApis.handleDescribeAcls.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
 
 
 async def _respond_in_slices(acls: Iterable[Entry], wanted: AclFilter, context: AnyContext) -> EncodedResponse:
-    """Looks through many ACLs in slices."""
+    """Filters many ACLs in time slices."""
     found: dict[Pattern, list[Acl]] = {}
     for some in portions(acls, ACLS_AT_ONCE):
         for _, acl in wanted.select(some):

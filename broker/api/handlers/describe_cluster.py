@@ -1,7 +1,7 @@
-"""DescribeCluster (API key 60), versions 0-2: the cluster's id and brokers, fenced ones on demand (version 2).
+"""DescribeCluster (API key 60), versions 0-2: the cluster id and the brokers, optionally with fenced ones (version 2).
 
-On a controller's listener it tells of the controllers, and which of them leads; a client learns nothing of one kind
-from the other, and says from version 1 on which it believes to have reached (KIP-919).
+A controller listener lists the controllers and their leader instead. From version 1, the client states which endpoint
+type it expects (KIP-919).
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""DescribeConfigs (API key 32), versions 1-4: what topics, this broker, all brokers' defaults, groups, subscriptions to
-clients' metrics, and loggers are set to.
+"""DescribeConfigs (API key 32), versions 1-4: the settings of topics, this broker, the cluster default, groups, client
+metrics subscriptions and loggers.
 
-Every key is shown, with where its value comes from; on demand with all that was set for it, in the order in which it
-counts (synonyms), and with documentation. Secrets have no value. A broker answers for itself only, so clients must
-ask each. Counterpart: ConfigHelper (KIP-133, KIP-226, KIP-1142).
+Every key is returned with its source, and on request with its synonyms in order of precedence and its documentation.
+Sensitive values are omitted. A broker describes only itself, so clients must ask each one. Counterpart: ConfigHelper
+(KIP-133, KIP-226, KIP-1142).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
 
 
 async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Answers in slices: tools that watch a cluster ask for all topics at once, every few seconds."""
+    """Works in time slices, because monitoring tools request all topics every few seconds."""
     response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
     for resources in slices(request.resources, RESOURCES_AT_ONCE):
         results = [_result(resource, request, context) for resource in resources]
@@ -64,7 +64,7 @@ def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyCon
 
 def _entries(resource: Resource, context: AnyContext) -> list[ConfigEntry]:
     layers, configs = context.node.dynamic_config.layers, context.node.metadata.image.configs
-    name, names = resource.resource_name, resource.configuration_keys or None  # none named: all
+    name, names = resource.resource_name, resource.configuration_keys or None  # empty means all
     match resource.resource_type:
         case ResourceType.TOPIC:
             problem = topic_name_problem(name)

@@ -1,6 +1,6 @@
-"""DescribeDelegationToken (API key 41), versions 1-3: the tokens of some owners, or all that one may see.
+"""DescribeDelegationToken (API key 41), versions 1-3: the tokens of some owners, or all that the sender may see.
 
-On brokers only: Kafka's controllers name it and then fail on it. Counterpart: KafkaApis.handleDescribeTokensRequest.
+Only brokers serve it; Kafka's controllers advertise it but fail. Counterpart: KafkaApis.handleDescribeTokensRequest.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """DescribeGroups (API key 15), versions 0-6: classic groups of any protocol type, with their members.
 
-A group that does not exist is a Dead one before version 6, and GROUP_ID_NOT_FOUND from then on (KIP-1043).
+An unknown group is reported as Dead before version 6, and as GROUP_ID_NOT_FOUND from then on (KIP-1043).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
         return context.node.groups.describe_groups(client_of(context), group_ids)
 
     async def respond_slowly() -> DescribeGroupsResponse:
-        """Tools that watch a cluster ask for all groups at once."""
+        """Monitoring tools request all groups at once."""
         return respond(await in_portions(allowed, GROUPS_AT_ONCE, describe))
 
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else mapped(describe(allowed), respond)

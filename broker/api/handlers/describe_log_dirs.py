@@ -1,8 +1,8 @@
-"""DescribeLogDirs (API key 35), versions 1-5: the log directories of this broker, with the sizes of what is in them.
+"""DescribeLogDirs (API key 35), versions 1-5: this broker's log directories, with the sizes of their partitions.
 
-Null asks for all partitions, a list for those that it names; directories come in any case, one that has failed with
-KAFKA_STORAGE_ERROR. Version 4 tells the size of the volume and what is left of it (KIP-827), version 5 which
-directories get no new partitions (KIP-1066). Counterpart: ReplicaManager.describeLogDirs (KIP-113).
+A null topic list requests all partitions. Every directory is listed, an offline one with KAFKA_STORAGE_ERROR. Version 4
+adds the volume's total and usable bytes (KIP-827), and version 5 marks cordoned directories (KIP-1066). Counterpart:
+ReplicaManager.describeLogDirs (KIP-113).
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ async def _result(
         return Result(log_dir=directory.path, error_code=ErrorCode.KAFKA_STORAGE_ERROR)
     topics: dict[str, Topic] = {}
     for logs, is_future in ((replicas.directories.logs, False), (replicas.directories.future_logs, True)):
-        for (name, index), log in list(logs.items()):  # Logs may come and go meanwhile.
+        for (name, index), log in list(logs.items()):  # Logs may be added or removed meanwhile.
             await turns.pause()
             if log.log_dir == directory.path and is_requested(log.topic_partition):
                 topic = topics.setdefault(name, Topic(name=name))
@@ -82,8 +82,7 @@ async def _result(
 
 
 def _lag(log: Log, replicas: ReplicaManager, *, is_future: bool) -> int:
-    """Returns how far a future log is behind the one that it will replace, or how far another log is behind what is
-    committed."""
+    """Returns the lag of a future log behind the current one, or of any other log behind the high watermark."""
     replica = replicas.find(*log.topic_partition)
     if replica is None:
         return LAG_UNKNOWN

@@ -1,4 +1,4 @@
-"""DescribeProducers (API key 61), version 0: who has appended to partitions hosted here, and what is open (KIP-664).
+"""DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """

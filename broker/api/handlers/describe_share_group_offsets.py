@@ -1,8 +1,8 @@
-"""DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets of share groups, and their lag (KIP-1226).
+"""DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets and lag of share groups (KIP-1226).
 
-The lag counts the records behind the start offset that are still to be delivered. It is -1 while the leader of the
-partition does not answer; Kafka then hides the start offset too. A share coordinator that does not answer is an error
-of the partition; Kafka then reports that there is no offset.
+The lag counts the records after the start offset that are still to be delivered. It is -1 while the partition leader is
+unreachable; Kafka then hides the start offset too. An unreachable share coordinator is a partition error; Kafka then
+reports that there is no offset.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""DescribeTopicPartitions (API key 75), version 0: topics with their partitions, page by page (KIP-966).
+"""DescribeTopicPartitions (API key 75), version 0: topics and their partitions, with pagination (KIP-966).
 
-Topics come in the order of their names. A page ends when it has as many partitions as the request or
-`max.request.partition.size.limit` allows, if need be in the middle of a topic; its cursor names the next partition. An
-empty list of topics asks for all.
+Topics are sorted by name. A page ends at the request's partition limit or `max.request.partition.size.limit`, possibly
+within a topic, and its cursor names the next partition. An empty topic list requests all topics.
 """
 
 from __future__ import annotations

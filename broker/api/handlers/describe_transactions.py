@@ -1,6 +1,6 @@
 """DescribeTransactions (API key 65), version 0: the state of transactional ids that this broker coordinates (KIP-664).
 
-Of the topics, those are told that the sender may describe. Counterpart: KafkaApis.handleDescribeTransactionsRequest.
+Topics that the sender may not describe are omitted. Counterpart: KafkaApis.handleDescribeTransactionsRequest.
 """
 
 from __future__ import annotations

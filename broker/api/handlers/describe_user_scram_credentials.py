@@ -1,6 +1,6 @@
-"""DescribeUserScramCredentials (API key 50), version 0: who can log in by SCRAM, and with how many iterations.
+"""DescribeUserScramCredentials (API key 50), version 0: the SCRAM users, with their iteration counts.
 
-On brokers only: Kafka's controllers name it and then fail on it. Counterpart: ScramImage.describe (KIP-554).
+Only brokers serve it; Kafka's controllers advertise it but fail. Counterpart: ScramImage.describe (KIP-554).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Info = DescribeUserScramCredentialsResponse.CredentialInfo
 
 _MECHANISMS: Final = sorted(MECHANISMS_BY_TYPE)
 
-# Kafka's tests want these words.
+# Kafka's tests match this text.
 _TWICE = "Cannot describe SCRAM credentials for the same user twice in a single request: "
 _UNKNOWN = "Attempt to describe a user credential that does not exist: "
 
@@ -44,7 +44,7 @@ def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext
 
 
 def _first_of(name: str, credentials: Credentials) -> int:
-    """Returns the first mechanism of a user, so that one with several is told once."""
+    """Returns a user's first mechanism, so that a user with several is listed once."""
     return next((mechanism for mechanism in _MECHANISMS if (mechanism, name) in credentials), 0)
 
 

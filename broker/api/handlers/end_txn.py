@@ -1,7 +1,7 @@
 """EndTxn (API key 26), versions 0-5: commits or aborts a transaction.
 
-The answer comes once the decision is committed; markers follow. From version 5 on it has the producer id and epoch of
-the next transaction (KIP-890). Counterpart: KafkaApis.handleEndTxnRequest.
+The response is sent once the decision is committed; the markers are written afterwards. From version 5 it carries the
+producer id and epoch of the next transaction (KIP-890). Counterpart: KafkaApis.handleEndTxnRequest.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Envelope (API key 58), version 0: a client's request that a broker forwards; answered as if the client had come here.
+"""Envelope (API key 58), version 0: a client request forwarded by a broker, handled as if it had come directly.
 
-Only what brokers forward may be inside. An answer that only the active controller could have given better is one to the
-broker: the envelope then says NOT_CONTROLLER, and the broker looks for the active controller and sends it there.
-Counterpart: EnvelopeUtils.handleEnvelopeRequest, RequestChannel.Request.shouldReturnNotController (KIP-590).
+Only forwardable APIs are accepted. If the inner response says that this controller is not active, the envelope itself
+fails with NOT_CONTROLLER, so that the broker retries at the active one. Counterpart:
+EnvelopeUtils.handleEnvelopeRequest, RequestChannel.Request.shouldReturnNotController (KIP-590).
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 TOKEN_APIS: Final = frozenset({apis.CREATE_DELEGATION_TOKEN, apis.RENEW_DELEGATION_TOKEN, apis.EXPIRE_DELEGATION_TOKEN})
-"""CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken."""
 
 
 async def handle(request: EnvelopeRequest, context: ControllerContext) -> asyncio.Future[Any]:
@@ -42,14 +41,14 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
     begun_s = clock.monotonic()
     refusal = _refusal(forwarded, context)
     completed = context.node.requests.handle(*forwarded) if refusal is None else _completed_future(refusal)
-    # The time is the client's, although the connection is the broker's.
+    # Charge the time to the client, although the connection is the broker's.
     spent_s = clock.monotonic() - begun_s
     throttle_ms = context.node.quotas.request.record(*forwarded.origin.client, spent_s * PERCENT)
     return asyncio.get_running_loop().create_task(_respond(forwarded, completed, throttle_ms, clock))
 
 
 def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
-    """Returns the answer to those who may not ask for tokens. Brokers say so as well, but the controller decides."""
+    """Returns the response for a client that may not use the token APIs. The controller's check is authoritative."""
     if forwarded.request.SPEC.key not in TOKEN_APIS:
         return None
     from broker.api.handlers import delegation_tokens  # few clusters have any

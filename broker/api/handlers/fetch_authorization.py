@@ -1,4 +1,4 @@
-"""A fetch without what its sender may not read. Counterpart: the checks in KafkaApis.handleFetchRequest."""
+"""Removes unauthorized partitions from a fetch. Counterpart: the checks in KafkaApis.handleFetchRequest."""
 
 from __future__ import annotations
 
@@ -16,8 +16,7 @@ if TYPE_CHECKING:
 
 
 def authorize_session(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
-    """Returns the session as far as the sender may read it. Whoever says that it is a replica has to prove it for the
-    cluster as a whole."""
+    """Restricts the session to readable partitions. A sender that claims to be a replica needs ClusterAction."""
     if is_follower:
         if context.allows(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
             return session
@@ -29,7 +28,7 @@ def authorize_session(session: FetchContext, context: RequestContext, *, is_foll
 
 
 class _AuthorizedFetchContext(FetchContext):
-    """The partitions that are left. The client is told of the others, which stay in its session."""
+    """The authorized partitions. The others get an error and stay in the session."""
 
     __slots__ = ("_refused", "_session")
 

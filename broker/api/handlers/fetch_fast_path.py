@@ -1,10 +1,10 @@
-"""Fetch requests of consumers that ask for nothing unusual, from the frame to the answer, with the compiled helper.
+"""The fast path for consumer fetches, from frame to response, using the C extension.
 
-Such a request has no session or goes on with one, and wants records near the end of logs that are led here.
-`read_fetch` reads it, and `write_fetched` writes the answer. Nothing is refused here: at anything unusual `try_fetch`
-returns None, and `fetch.py` finds out what it is.
+It handles requests that have no session or continue one, and that read near the end of logs led by this broker.
+`read_fetch` parses the request and `write_fetched` encodes the response. The fast path reports no errors: in any other
+case `try_fetch` returns None, and `fetch.py` takes over.
 
-A request that has to wait is looked at once more when there is something for it. Its session goes on only then.
+A delayed fetch reads again when data arrives, and its session advances only then.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ if TYPE_CHECKING:
 FLEXIBLE_VERSION: Final = 12
 TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
-"""How many partitions are read in one turn of the loop."""
+"""The maximum number of partitions read in one loop iteration."""
 
 Response = Parts | FetchResponse
 Handle = Callable[[FetchRequest, RequestContext], Any]
 
 
 def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response | DelayedFetch | None:
-    """`handle` is for a request that has waited, and turns out to be unusual then."""
+    """`handle` is the general path, for a delayed request that no longer qualifies for the fast path."""
     request = _native.read_fetch(frame)
     if request is None:
         return None
@@ -66,7 +66,7 @@ def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response
             now = _read_partitions(request, context)
             result = _take_general_path(kept, context, handle) if now is None else _encode_response(now, context)
         except Exception as error:
-            fetch.set_exception(error)  # Whoever asked is answered, whatever it was.
+            fetch.set_exception(error)  # The client must get a response in any case.
             return
         if isinstance(result, asyncio.Future):
             result.add_done_callback(fetch.take_over)
@@ -77,13 +77,11 @@ def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response
 
 
 class _FetchResult(NamedTuple):
-    """What there is for a request."""
-
     session: FetchSession | None
     replicas: list[Replica]
     asked: list[Asked]
     fetched: list[Fetched]
-    """These three have an element for each partition."""
+    """These three lists have one element per partition."""
     size: int
     min_bytes: int
     is_committed: bool
@@ -93,7 +91,7 @@ class _FetchResult(NamedTuple):
 
 
 def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | None:
-    """Reads all partitions. Returns None if there is anything unusual."""
+    """Reads all partitions. Returns None if the request needs the general path."""
     node, by_id = context.node, context.api_version >= TOPIC_ID_VERSION
     _, min_bytes, max_bytes, isolation_level, session_id, epoch, requested = request
     session = None
@@ -159,7 +157,7 @@ def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
     parts = _native.write_fetched(version, context.correlation_id, session_id, found.is_committed, fetched)
     throttle_ms = 0
     if context.charges is not None:
-        header_bytes = 5 if version >= FLEXIBLE_VERSION else 4  # A quota does not count it.
+        header_bytes = 5 if version >= FLEXIBLE_VERSION else 4  # Quotas do not count the header.
         throttle_ms = context.charges.fetched(lambda: sum(map(len, parts)) - header_bytes)
     if session is not None:
         context.node.fetch_sessions.finish_next(session, [] if throttle_ms else fetched)
@@ -175,13 +173,13 @@ def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
 def _wait(
     max_wait_ms: int, found: _FetchResult, context: RequestContext, complete: Callable[[DelayedFetch], None]
 ) -> DelayedFetch:
-    """Returns a fetch that waits until there is enough."""
+    """Returns a delayed fetch that waits for the minimum number of bytes."""
     for replica in found.replicas:
         replica.stats.total_fetch_requests += 1
     is_committed, min_bytes = found.is_committed, found.min_bytes
 
     def available(replica: Replica, requested: Asked) -> int:
-        """Returns how much there is now, or very much where one has to look again."""
+        """Returns the bytes available now, or a huge number if the fetch must be read again."""
         _, _, _, offset, _, partition_max = requested
         log = replica.log
         end_offset = log.last_stable_offset if is_committed else log.high_watermark

@@ -1,11 +1,10 @@
 """FindCoordinator (API key 10), versions 0-6: the leader of the partition that a key hashes to.
 
-Several keys at once from version 4 (KIP-699). The internal topic comes into being when it is first asked for, and the
-answer waits for that. As long as its partition has no leader that the client can reach, it is
-COORDINATOR_NOT_AVAILABLE, and clients ask again.
+From version 4, a request may have several keys (KIP-699). The first request creates the internal topic and waits for
+it. While the partition has no reachable leader, the result is COORDINATOR_NOT_AVAILABLE, and clients retry.
 
-A key is a group id, a transactional id, or a share partition as GROUP:TOPIC_ID:PARTITION (KIP-932). Only brokers ask
-for share partitions, from version 6 on.
+A key is a group id, a transactional id, or a share partition as GROUP:TOPIC_ID:PARTITION (KIP-932). Only brokers look
+up share partitions, from version 6.
 
 Counterpart: KafkaApis.handleFindCoordinatorRequest.
 """
@@ -33,7 +32,7 @@ SHARE: Final = 2
 BATCH_VERSION: Final = 4
 SHARE_VERSION: Final = 6
 KEYS_AT_ONCE: Final = 100
-"""How many coordinators are found without a look at the clock."""
+"""The number of keys looked up between clock reads."""
 
 _RESOURCES: Final = {GROUP: ResourceType.GROUP, TRANSACTION: ResourceType.TRANSACTIONAL_ID}
 _TOPICS: Final = {GROUP: GROUP_METADATA_TOPIC, TRANSACTION: TRANSACTION_STATE_TOPIC, SHARE: SHARE_STATE_TOPIC}
@@ -71,7 +70,7 @@ def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerR
 async def _respond_after_topic_creation(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> FindCoordinatorResponse:
-    """When there are coordinators, or it takes too long."""
+    """Responds once the coordinators exist, or after a timeout."""
     topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
@@ -79,7 +78,7 @@ async def _respond_after_topic_creation(
 
 
 def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
-    """Returns the keys that the sender may not ask for, or that name no share partition."""
+    """Returns the keys that are unauthorized, or that are not valid share partition keys."""
     if key_type != SHARE:
         return context.refused(Operation.DESCRIBE, _RESOURCES[key_type], keys, str)
     if context.api_version < SHARE_VERSION or not keys:
@@ -89,7 +88,7 @@ def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> fro
 
 
 def _share_key(text: str) -> str | None:
-    """Returns the key in the one spelling that is hashed."""
+    """Returns the canonical form of the key, for hashing."""
     try:
         return str(SharePartitionKey.parse(text))
     except ValueError:

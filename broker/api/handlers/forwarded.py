@@ -1,7 +1,7 @@
-"""Requests that the broker gives to the active controller as they are; the controller's response is the answer.
+"""Forwards a request unchanged to the active controller, and returns the controller's response.
 
-The table of APIs (`broker.api.api`) says which these are. AlterConfigs and IncrementalAlterConfigs have modules of
-their own, since the broker first checks what concerns itself.
+The table in `broker.api.api` lists these APIs. AlterConfigs and IncrementalAlterConfigs have their own modules, because
+the broker first validates its own settings.
 
 Counterpart: KafkaApis.forwardToController.
 """

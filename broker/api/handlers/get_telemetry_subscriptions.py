@@ -1,11 +1,10 @@
-"""GetTelemetrySubscriptions (API key 71), version 0: which metrics a client shall push, and how (KIP-714).
+"""GetTelemetrySubscriptions (API key 71), version 0: tells a client which metrics to push, and how (KIP-714).
 
-Counters are asked for as what they have counted since the client began, for that is what Prometheus reads; Apache Kafka
-asks for what has come since the last push.
+This broker requests cumulative counters, which Prometheus expects; Apache Kafka requests deltas.
 
-librdkafka tells its user when it gets an id. Apache Kafka gives it one only where a plug-in takes metrics, which is
-seldom; here the page of metrics does, which nearly every node has. So librdkafka gets none before it has something to
-push. It asks again after the interval, with an id or without.
+librdkafka reports to its user when it gets a client instance id. Apache Kafka assigns one only with a metrics plug-in,
+which is rare, whereas nearly every node here accepts metrics. So librdkafka gets no id until a subscription matches it.
+It asks again after the interval, with or without an id.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """
@@ -26,7 +25,7 @@ from protocol.messages.get_telemetry_subscriptions import (
 from protocol.records.compression import CompressionType
 
 _ACCEPTED: Final = (CompressionType.ZSTD, CompressionType.LZ4, CompressionType.GZIP, CompressionType.SNAPPY)
-"""In the order in which clients shall prefer them."""
+"""In order of preference."""
 
 
 def handle(request: GetTelemetrySubscriptionsRequest, context: RequestContext) -> GetTelemetrySubscriptionsResponse:
@@ -47,19 +46,19 @@ def handle(request: GetTelemetrySubscriptionsRequest, context: RequestContext) -
 
 
 def _is_librdkafka(attributes: Mapping[str, str]) -> bool:
-    """Programs in other languages name themselves, and librdkafka behind their version."""
+    """Bindings for other languages send their own name, and mention librdkafka in their version."""
     return any("rdkafka" in attributes[f"client_software_{part}"] for part in ("name", "version"))
 
 
 def telemetry_of(context: RequestContext) -> Telemetry:
-    """Returns what there is for clients that push metrics. Raises ApiError where nobody could read them."""
+    """Returns the telemetry state. Raises ApiError if the node exposes no metrics."""
     if context.node.telemetry is None:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This broker has no page of metrics (metrics.port).")
     return context.node.telemetry
 
 
 def attributes_of(context: RequestContext) -> dict[str, str]:
-    """Returns what a subscription may match of the client."""
+    """Returns the client attributes that subscriptions can match."""
     connection = context.connection
     return {
         "client_id": context.client_id or "",

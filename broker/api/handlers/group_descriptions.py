@@ -1,4 +1,4 @@
-"""The common part of the APIs that describe groups of the newer protocols: the rights, and requests for many groups."""
+"""Authorization and time slicing for the APIs that describe consumer, share and streams groups."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def describe_visible_groups(
     new_group: Callable[..., G],
     response_of: Callable[[list[G]], Message],
 ) -> HandlerResult:
-    """Answers with the groups that the sender may describe, and whose topics it may describe too."""
+    """Describes the groups for which the sender may describe both the group and its topics."""
     refused = context.refused(Operation.DESCRIBE, ResourceType.GROUP, request.group_ids, str)
     allowed = [group_id for group_id in request.group_ids if group_id not in refused]
 
@@ -60,7 +60,7 @@ def describe_visible_groups(
         return response_of(hidden + [visible(group) for group in groups])
 
     async def respond_slowly() -> Message:
-        """Tools that watch a cluster ask for all groups at once."""
+        """Monitoring tools request all groups at once."""
         return respond(await in_portions(allowed, GROUPS_AT_ONCE, describe))
 
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else mapped(describe(allowed), respond)

@@ -1,4 +1,4 @@
-"""What the handlers of the group APIs have in common."""
+"""Helpers shared by the handlers of the group APIs."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ T = TypeVar("T")
 
 
 def client_of(context: RequestContext) -> ClientInfo:
-    """Returns who asks. DescribeGroups shows the address as Java prints it, and the log keeps it so."""
+    """Returns the client's identity. The address is in Java's format, as in DescribeGroups and the group log."""
     return ClientInfo(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
 
 
 def share_requests(context: RequestContext) -> ShareRequests:
-    """Raises ApiError if the cluster has share groups switched off."""
+    """Raises ApiError if share groups are disabled."""
     if not context.node.groups.settings.serves_share_protocol():
         message = "Share groups are off, because share.version is 0. `barnabas cluster upgrade` raises it."
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
@@ -31,8 +31,8 @@ def share_requests(context: RequestContext) -> ShareRequests:
 
 
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
-    """Acts once this broker serves the topic of offsets. The first member of all may have been sent here by a broker
-    that heard of that topic a moment earlier."""
+    """Calls `act` once this broker serves `__consumer_offsets`. The very first member may come from a broker that
+    learned of the topic a moment earlier."""
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return act()
 

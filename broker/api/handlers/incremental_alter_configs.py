@@ -1,8 +1,7 @@
 """IncrementalAlterConfigs (API key 44), versions 0-1: set, delete, append to and subtract from configurations.
 
-The controller decides and stores, for topics, brokers, groups and client metrics, once this broker has checked what it
-can tell alone (`config_changes`). Levels of logs are changed here and not stored. Counterpart: ConfigAdminManager
-(KIP-339, KIP-412).
+After local validation (`config_changes`), the controller stores changes for topics, brokers, groups and client metrics.
+Log levels are changed here and not stored. Counterpart: ConfigAdminManager (KIP-339, KIP-412).
 """
 
 from __future__ import annotations

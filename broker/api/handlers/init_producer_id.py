@@ -1,8 +1,8 @@
-"""InitProducerId (API key 22), versions 0-5: a producer id and epoch, for an idempotent or a transactional producer.
+"""InitProducerId (API key 22), versions 0-5: a producer id and epoch for an idempotent or transactional producer.
 
-Without a transactional id every request gets a new id at epoch 0, and ids of before are not looked at. With one, its
-coordinator decides: the first epoch is 0, every later one fences the producer before, and what that one left open is
-aborted first. Whoever may write to any topic may have an id.
+Without a transactional id, every request gets a new id at epoch 0, and Write permission on any topic is enough. With
+one, the coordinator assigns the epoch: it starts at 0, and each bump fences the previous producer after aborting its
+open transaction.
 
 Counterpart: KafkaApis.handleInitProducerIdRequest (KIP-98, KIP-360).
 """
@@ -56,8 +56,8 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
 
 
 async def _begin_first(request: InitProducerIdRequest, context: RequestContext) -> Answer[InitProducerIdResponse]:
-    """Waits for the topic of transactions, which the broker that sent the client here may know earlier, and for ids.
-    Most transactional ids have a producer id already. The coordinator says so if this one needs another."""
+    """Waits for `__transaction_state`, which another broker may have seen first, and for a block of ids. Most
+    transactional ids already have a producer id; the coordinator reports when a new one is needed."""
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:
         await context.node.producer_ids.wait_for_any()

@@ -1,6 +1,7 @@
 """JoinGroup (API key 11), versions 0-9: enter a classic group, or its next generation (KIP-62, 345, 394, 559, 814).
 
-The first member of all may have been sent here by a broker that heard a moment earlier of the topic of offsets."""
+The very first member may come from a broker that learned of `__consumer_offsets` a moment earlier.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """LeaveGroup (API key 13), versions 0-5: members leave a classic group, or are removed by an administrator.
 
-Versions before 3 are about one member, whose error is that of the response. KIP-345, KIP-800.
+Versions before 3 have one member, whose error is the top-level error. KIP-345, KIP-800.
 """
 
 from __future__ import annotations

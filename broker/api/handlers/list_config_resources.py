@@ -1,7 +1,7 @@
-"""ListConfigResources (API key 74), versions 0-1: what has, or may have, a configuration.
+"""ListConfigResources (API key 74), versions 0-1: the resources that can be configured.
 
-Version 0 knows the subscriptions to clients' metrics only; version 1 all types (KIP-1142). Topics and brokers are all
-listed, groups and subscriptions where something is set for them. Counterpart: KafkaApis.handleListConfigResources.
+Version 0 lists only client metrics subscriptions; version 1 lists all types (KIP-1142). Groups and subscriptions appear
+only if they have settings. Counterpart: KafkaApis.handleListConfigResources.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ LISTED = (
     ResourceType.BROKER,
     ResourceType.TOPIC,
 )
-"""In the order of the answer."""
+"""In response order."""
 
 
 def handle(request: ListConfigResourcesRequest, context: RequestContext) -> ListConfigResourcesResponse:

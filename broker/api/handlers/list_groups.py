@@ -1,6 +1,7 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
-Whoever may not describe the cluster sees only the groups that they may describe."""
+Without Describe on the cluster, a client sees only the groups that it may describe.
+"""
 
 from __future__ import annotations
 

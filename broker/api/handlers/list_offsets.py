@@ -1,14 +1,14 @@
-"""ListOffsets (API key 2), versions 1-11: offsets by what they mean, or by time.
+"""ListOffsets (API key 2), versions 1-11: looks up offsets by timestamp or by a special value.
 
-    -1  the end: high watermark, or last stable offset for read_committed
-    -2  the start of the log; -4 the same of its local part (version 8): all of it is local
+    -1  latest: the high watermark, or the last stable offset for read_committed
+    -2  earliest; -4 earliest local (version 8), which is the same because all data is local
     -3  the first record with the largest timestamp (version 7)
-    -5  the end of the tiered part (version 9), -6 the start of what is to be tiered (version 11): there is no such part
+    -5  latest tiered (version 9), -6 earliest pending upload (version 11): there is no tiered data
      t  the first record at or after the timestamp, -1 if there is none
 
-A consumer is told nothing beyond the end that it may read to. Right after an election the high watermark may be older
-than what the leader before had announced: until it has reached the start of the leader's epoch, the end and offsets
-beyond it are OFFSET_NOT_AVAILABLE (KIP-207). Searches by time read from disk, on executors.
+A consumer never gets an offset beyond its readable end. After an election, the high watermark may be lower than the
+previous leader reported. Until it reaches the start of the leader epoch, the latest offset and offsets beyond it are
+OFFSET_NOT_AVAILABLE (KIP-207). Timestamp searches read from disk, on executors.
 
 Counterpart: ReplicaManager.fetchOffset, Partition.fetchOffsetForTimestamp; KIP-79, KIP-734, KIP-405, KIP-1005,
 KIP-1023.
@@ -64,13 +64,13 @@ PartitionResult = ListOffsetsResponse.ListOffsetsPartitionResponse
 
 
 class _Search(NamedTuple):
-    """A look-up that reads from disk, and the answer that waits for it."""
+    """A lookup that reads from disk, with the result to fill in."""
 
     replica: Replica
     asked: PartitionRequest
     answer: PartitionResult
     end_offset: int
-    """What may be told lies below."""
+    """Only offsets below this may be returned."""
     is_behind: bool
 
 
@@ -85,7 +85,7 @@ def handle(request: ListOffsetsRequest, context: RequestContext) -> HandlerResul
 
 
 async def _handle_slowly(responses: _OffsetResults, context: RequestContext) -> ListOffsetsResponse:
-    """Answers in slices: tools that watch lag ask for all partitions at once, every few seconds."""
+    """Works in time slices, because lag monitors request all partitions every few seconds."""
     count = 0
     for topic in responses.request.topics:
         responses.add(topic)
@@ -97,7 +97,7 @@ async def _handle_slowly(responses: _OffsetResults, context: RequestContext) -> 
 
 
 class _OffsetResults:
-    """What is known from memory, and what is still to be searched."""
+    """The results known from memory, and the pending disk searches."""
 
     def __init__(self, request: ListOffsetsRequest, refused: frozenset[str], context: RequestContext) -> None:
         self.request = request
@@ -117,7 +117,7 @@ class _OffsetResults:
         responses = []
         for requested in topic.partitions:
             if counts[topic.name, requested.partition_index] == 0:
-                continue  # a duplicate, answered at its first mention
+                continue  # a duplicate: its first occurrence has the result
             response = PartitionResult(partition_index=requested.partition_index)
             responses.append(response)
             try:
@@ -149,7 +149,7 @@ class _OffsetResults:
 def _look_up(
     replica: Replica, request: ListOffsetsRequest, requested: PartitionRequest, response: PartitionResult, version: int
 ) -> _Search | None:
-    """Fills in the answer from memory, or returns what to search."""
+    """Fills in the result from memory, or returns the search to run."""
     timestamp = requested.timestamp
     replica.check_epoch(requested.current_leader_epoch, leader_only=request.replica_id != DEBUGGING_ID)
     is_client = request.replica_id == CONSUMER_ID

@@ -1,6 +1,6 @@
-"""OffsetCommit (API key 8), versions 2-10: a group's positions are stored.
+"""OffsetCommit (API key 8), versions 2-10: commits a group's offsets.
 
-Only positions in partitions that exist are taken; topics go by id from version 10 (KIP-848). Counterpart:
+Only existing partitions are accepted. Topics are identified by id from version 10 (KIP-848). Counterpart:
 KafkaApis.handleOffsetCommitRequest.
 """
 

@@ -1,4 +1,4 @@
-"""OffsetDelete (API key 47), version 0: positions of topics that the group does not use are removed (KIP-496).
+"""OffsetDelete (API key 47), version 0: deletes a group's offsets of unsubscribed topics (KIP-496).
 
 Counterpart: KafkaApis.handleOffsetDeleteRequest.
 """

@@ -1,7 +1,7 @@
-"""OffsetFetch (API key 9), versions 1-10: the positions that groups have stored.
+"""OffsetFetch (API key 9), versions 1-10: the committed offsets of groups.
 
-One group before version 8, any number since (KIP-709); null topics ask for all that there is; topics go by id from
-version 10. Counterpart: KafkaApis.handleOffsetFetchRequest.
+From version 8, a request may have several groups (KIP-709). A null topic list requests all topics. Topics are
+identified by id from version 10. Counterpart: KafkaApis.handleOffsetFetchRequest.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
 
 
 async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -> EncodedResponse:
-    """Answers in slices: tools that watch lag ask for all groups at once, every few seconds."""
+    """Works in time slices, because lag monitors request all groups every few seconds."""
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
         responses = gathered([_fetch(group, request.require_stable, context) for group in groups])
@@ -117,7 +117,7 @@ def _error_result(topic: RequestTopic, code: ErrorCode, uses_ids: bool = True) -
 
 
 def _with_ids(fetched: list[ResponseTopic], topics: TopicsImage) -> list[ResponseTopic]:
-    """Topics that exist no more have no id, and so no place in the response."""
+    """Deleted topics have no id, so they are omitted."""
     named = []
     for topic in fetched:
         image = topics.by_name.get(topic.name)

@@ -1,8 +1,7 @@
-"""OffsetForLeaderEpoch (API key 23), versions 2-4: where a leader epoch ended in this leader's log.
+"""OffsetForLeaderEpoch (API key 23), versions 2-4: the end offset of a leader epoch in this leader's log.
 
-Followers and consumers compare it with what they have, to find where logs diverged (KIP-101, KIP-279, KIP-320). For an
-epoch that is unknown the answer is about the largest one below. Followers may ask about all topics, consumers about
-those that they may describe.
+Followers and consumers use it to detect log divergence (KIP-101, KIP-279, KIP-320). An unknown epoch gets the result of
+the largest lower one. Followers may query all topics, and consumers only topics that they may describe.
 """
 
 from __future__ import annotations

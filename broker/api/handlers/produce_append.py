@@ -1,8 +1,7 @@
-"""One partition's batch of a Produce request: it is checked, then appended or refused, and its part of the response is
-filled in.
+"""One partition's batch in a Produce request: validates it, appends or rejects it, and fills in its result.
 
-Checking needs nothing of the log's state, so it can be done on another thread. Counterpart:
-ReplicaManager.appendRecordsToLeader, and what becomes of its LogAppendResult.
+Validation needs no log state, so it can run on another thread. Counterpart: ReplicaManager.appendRecordsToLeader and
+LogAppendResult.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _REFUSED_BY_THE_LOG: Final = frozenset(
         ErrorCode.INVALID_TXN_STATE,
     }
 )
-"""Where one of these errors refuses a single batch, the response says where the log begins, as Kafka's does."""
+"""For these errors the partition's result includes the log start offset, as in Kafka."""
 _NO_FAILURES: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -42,7 +41,7 @@ _NO_FAILURES: Final = frozenset(
         ErrorCode.KAFKA_STORAGE_ERROR,
     }
 )
-"""Refusals that Kafka does not count among failed requests."""
+"""Errors that Kafka does not count as failed requests."""
 _MAGIC: Final = 16
 _ATTRIBUTES_LOW_BYTE: Final = 22
 _TRANSACTIONAL: Final = 0x10
@@ -50,7 +49,7 @@ _COMPRESSION: Final = 0x07
 
 
 def has_transaction(records: Any) -> bool:
-    """Whether records that were not checked yet say that they are part of a transaction."""
+    """Whether unvalidated records claim to be transactional."""
     return bool(
         records is not None
         and len(records) > _ATTRIBUTES_LOW_BYTE
@@ -67,14 +66,14 @@ class PartitionAppend:
         self.replica = replica
         self.records = records
         self.batch: ValidatedAppend | None = None
-        """The records once they are checked. None before, and where they are refused."""
+        """The validated records; None before validation and after a rejection."""
         self.leader_epoch = NO_EPOCH
-        """The epoch of the leader that appended the batch, where the answer waits."""
+        """The leader epoch of the append, if the response is delayed."""
         self.guard: VerificationGuard | None = None
-        """What shows the log that the coordinator knows the partition to be part of the transaction."""
+        """Proves to the log that the coordinator has the partition in the transaction."""
         self.wait_queue: OffsetQueue | None = None
         self.wait_offset = 0
-        """The answer waits in the queue until this offset is reached. Without a queue, it does not wait."""
+        """The response waits in the queue, if there is one, until this offset is reached."""
 
     @property
     def is_transactional(self) -> bool:
@@ -83,20 +82,20 @@ class PartitionAppend:
     # Checking.
 
     def check(self, now_ms: int, allow_zstd: bool) -> bool:
-        """Checks the records on the loop. Returns False if that would take too long: then `check_fully` has to."""
+        """Validates the records on the event loop. Returns False if that is too slow and `check_fully` is needed."""
         records, rules = self.records, self.replica.settings.rules_on_loop
         try:
             self.batch = prepare_append(records, rules, now_ms=now_ms, allow_zstd=allow_zstd)
         except RecordValidationError as error:
             is_compressed = len(records) > _ATTRIBUTES_LOW_BYTE and records[_ATTRIBUTES_LOW_BYTE] & _COMPRESSION
             if error.code == ErrorCode.INVALID_RECORD and is_compressed and not error.record_errors:
-                # The batch may merely decompress to more than the loop takes.
+                # The batch may only exceed the event loop's lower decompression limit.
                 return False
             self.refuse(error)
         return True
 
     def check_fully(self, now_ms: int, allow_zstd: bool) -> None:
-        """Checks the records by the limits as they are configured, on an executor."""
+        """Validates the records against the configured limits, on an executor."""
         rules = self.replica.settings.rules
         try:
             self.batch = prepare_append(self.records, rules, now_ms=now_ms, allow_zstd=allow_zstd)
@@ -106,7 +105,7 @@ class PartitionAppend:
     # Appending.
 
     def append(self, batch: ValidatedAppend, acks: int, now_ms: int) -> asyncio.Future[AppendResult] | None:
-        """Appends the batch. Where the log directory is slow the append is put off, and a future of it returned."""
+        """Appends the batch. For a slow log directory, queues the append and returns its future."""
         try:
             info = self.replica.append_or_enqueue(batch, acks, now_ms, guard=self.guard)
         except Exception as error:
@@ -120,7 +119,7 @@ class PartitionAppend:
         return None
 
     def appended(self, info: AppendInfo, acks: int) -> None:
-        """Fills in the response, and says for which offset it has to wait, if for any."""
+        """Fills in the result, and sets the offset to wait for, if any."""
         replica, response = self.replica, self.response
         response.base_offset = info.first_offset
         response.log_append_time_ms = info.log_append_time
@@ -134,13 +133,14 @@ class PartitionAppend:
         elif replica.settings.is_synced and replica.log.recovery_point < end_offset:
             self.wait_queue, self.wait_offset = replica.sync_waiters, end_offset
 
-    # Refusing.
+    # Errors.
 
     def fail(self, error: Exception) -> None:
-        """Fills in what an append raised.
+        """Fills in the result for an exception from an append.
 
-        Other errors than ApiError mean that the disk has no room, or that it failed, or that the state of the log is in
-        doubt. In the latter cases the log is offline by now. The reason has been logged."""
+        Errors other than ApiError have been logged. They mean that the disk is full, or that it has failed or the log's
+        state is uncertain; in the last two cases the log is already offline.
+        """
         if isinstance(error, ApiError):
             self.refuse(error)
         else:
@@ -165,7 +165,7 @@ class PartitionAppend:
     def _count_refusal(self, error: ApiError) -> None:
         stats = self.replica.stats
         if self.batch is None:
-            stats.total_produce_requests += 1  # The replica counts the others; it has not seen this one.
+            stats.total_produce_requests += 1  # The replica counts the other requests, but never saw this one.
         if error.code not in _NO_FAILURES:
             stats.failed_produce_requests += 1
         if error.code == ErrorCode.MESSAGE_TOO_LARGE:

@@ -1,9 +1,8 @@
-"""Produce requests that ask for nothing unusual, from the frame to the answer, with the compiled helper.
+"""The fast path for Produce, from frame to response, using the C extension.
 
-Nearly all are such: of version 7 or later, with acks=1 or all, and with batches that are stored as they are.
-`read_produce` reads them, checks the batches, and writes the answer, in which only the offsets are missing. Nothing is
-refused here: at anything unusual `handle_fast_path` returns None, and `produce.py` finds out what it
-is.
+Nearly all requests qualify: version 7 or later, acks=1 or all, and batches that can be stored unchanged. `read_produce`
+parses the request, validates the batches and encodes the response except for the offsets. In any other case
+`handle_fast_path` returns None without side effects, and `produce.py` takes over.
 """
 
 from __future__ import annotations
@@ -37,16 +36,16 @@ if TYPE_CHECKING:
 
 TOPIC_ID_VERSION: Final = 13
 ON_LOOP_BYTES_MAX: Final = 2 * 1024 * 1024
-"""Larger requests are checked in slices."""
+"""Larger requests are validated in time slices."""
 
 _OFFSETS: Final = Struct(">qqq")
-"""First offset, time of the append and log start offset, as the answer has them for each partition."""
+"""The base offset, log append time and log start offset of a partition in the response."""
 _CODE: Final = Struct(">h")
-"""The error code, which lies in front of them."""
+"""The error code, which precedes them."""
 
 Response = Parts | ProduceResponse
 _Append = tuple[Replica, int, NextBatch]
-"""With the place in the answer."""
+"""The integer is the partition's position in the response."""
 
 
 def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asyncio.Future[Response] | None:
@@ -94,7 +93,7 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
             has_errors = True
     begun_s = context.connection.started_s
     if clock.monotonic() - begun_s > SLOW_WRITE_S:
-        # One of the directories may be slow. From now on they are watched one by one.
+        # One of the directories may be slow, so time them individually from now on.
         for log_dir in {replica.log.log_dir for replica, _, _ in appends}:
             replicas.slow_directories.after_write(log_dir, (begun_s, -1.0))
     context.codes = len(batches)
@@ -104,7 +103,7 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
 
 
 def _validate(frame: Frame, context: RequestContext, batches: list[Produced], now_ms: int) -> list[_Append] | None:
-    """Returns what is to be appended; None if anything is unusual about a batch or its partition."""
+    """Returns the appends, or None if a batch or its partition needs the general path."""
     replicas = context.node.replicas
     find = replicas.find_by_id if context.api_version >= TOPIC_ID_VERSION else replicas.find
     found: list[_Append] = []
@@ -147,8 +146,8 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
 def _append_on_general_path(
     replica: Replica, records: memoryview, acks: int, now_ms: int, error: Exception | None
 ) -> PartitionAppend:
-    """Appends a batch for which the log wants more than `append_next` does, such as a new segment. With an `error`, the
-    append has failed, and the answer is to say so."""
+    """Appends a batch that `append_next` cannot, for example because it needs a new segment. With `error`, only reports
+    the failed append."""
     append = PartitionAppend(PartitionResponse(base_offset=-1), replica, records)
     append.check(now_ms, True)
     try:
@@ -169,7 +168,7 @@ def _respond_when_committed(
     *,
     has_errors: bool,
 ) -> asyncio.Future[Response]:
-    """Answers once each offset is reached, or the time is up. Nothing here keeps the frame in memory."""
+    """Responds once each offset is reached, or after the timeout. It keeps no reference to the frame."""
     failed = [has_errors]
 
     def set_error(response_position: int) -> OnOutcome:
@@ -187,9 +186,9 @@ def _respond_when_committed(
 
 
 def _with_leaders(response: bytearray, context: RequestContext) -> ProduceResponse:
-    """Returns an answer that has errors as a message. It names the leaders of partitions that are not led here."""
+    """Decodes a response that has errors, and adds the leaders of partitions that this broker does not lead."""
     version = context.api_version
     header_version = response_header_version(PRODUCE, version)
-    body = bytes(response[4:])  # behind the size
+    body = bytes(response[4:])  # skip the size prefix
     _, position = decode_prefix(ResponseHeader, header_version, body, 0)
     return name_leaders(decode(ProduceResponse, version, body, position), context)

@@ -1,6 +1,6 @@
-"""PushTelemetry (API key 72), version 0: the metrics of a client, for this broker's page of metrics (KIP-714).
+"""PushTelemetry (API key 72), version 0: the metrics of a client, for this broker's metrics endpoint (KIP-714).
 
-They are unpacked and read on a thread, and neither may be larger than `telemetry.max.bytes`. Counterpart:
+They are decompressed and parsed on a thread. `telemetry.max.bytes` limits both sizes. Counterpart:
 ClientMetricsManager.processPushTelemetryRequest.
 """
 
@@ -18,7 +18,7 @@ from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetry
 from protocol.records.compression import DecompressionLimitError, decompress
 
 LANE: Final = "telemetry"
-"""One thread: metrics of clients may wait for each other, and nothing else waits for them."""
+"""A separate thread, so that client metrics delay only each other."""
 _LABELS: Final = ("client_id", "client_instance_id", "client_software_name", "client_software_version")
 
 

@@ -1,7 +1,7 @@
 """Raft's own APIs on a controller's listener: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and FetchSnapshot on the
 metadata log, DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter.
 
-Raft answers each in its own words, also where this node does not lead. Counterpart: ControllerApis.handleRaftRequest.
+Raft builds every response itself, even when this node is not the leader. Counterpart: ControllerApis.handleRaftRequest.
 """
 
 from __future__ import annotations

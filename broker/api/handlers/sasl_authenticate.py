@@ -1,7 +1,7 @@
-"""SaslAuthenticate (API key 36), versions 0-2: what a client sends to log in by the mechanism that it has chosen.
+"""SaslAuthenticate (API key 36), versions 0-2: one step of SASL authentication.
 
-Counterpart: SaslServerAuthenticator.handleSaslToken, and KafkaApis.handleSaslAuthenticateRequest for what comes where
-there is no login.
+Counterpart: SaslServerAuthenticator.handleSaslToken, and KafkaApis.handleSaslAuthenticateRequest when no authentication
+is in progress.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def handle(
 def _authenticate(
     login: Login, request: SaslAuthenticateRequest, context: AnyContext
 ) -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
-    from broker.security.login import LoginFailedError  # an open node does without it
+    from broker.security.login import LoginFailedError  # only needed with TLS or SASL
 
     connection = context.connection
     try:

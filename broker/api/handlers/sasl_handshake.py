@@ -1,7 +1,7 @@
-"""SaslHandshake (API key 17), versions 0-1: the mechanism by which a client wants to log in, or to log in anew.
+"""SaslHandshake (API key 17), versions 0-1: selects the mechanism for authentication or re-authentication.
 
-Counterpart: SaslServerAuthenticator.handleHandshakeRequest, and KafkaApis.handleSaslHandshakeRequest for what comes
-where there is no login.
+Counterpart: SaslServerAuthenticator.handleHandshakeRequest, and KafkaApis.handleSaslHandshakeRequest when no
+authentication is in progress.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ _MOVED: Final = frozenset({ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LE
 
 
 def member_of(request: ShareRequest, context: RequestContext) -> tuple[str, str]:
-    """Returns the ids of group and member. Raises ApiError if the request is refused as a whole."""
+    """Returns the group id and member id. Raises ApiError if the whole request is invalid."""
     if context.node.metadata.image.features.level(SHARE_VERSION) < 1:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     if request.group_id is None:

@@ -1,7 +1,7 @@
 """InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
 ReadShareGroupStateSummary (API keys 83 to 87): other brokers call the share coordinator (KIP-932).
 
-A request without a group id, or with a topic without partitions, gets an answer without results, as from Kafka.
+A request without a group id, or with a topic without partitions, gets a response without results, as from Kafka.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
     response = Deferred[Message]()
 
     def take(key: SharePartitionKey, result: StateResult) -> None:
-        """A key has one result, which stands for all its calls. So an error stays."""
+        """All calls for a key share one result, so an error is never overwritten."""
         nonlocal open_count
         open_count -= 1
         if not results[key].error:

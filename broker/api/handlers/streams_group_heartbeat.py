@@ -1,7 +1,7 @@
 """StreamsGroupHeartbeat (API key 88), versions 0-1: members of streams groups join, stay and leave (KIP-1071).
 
-The broker creates the missing internal topics of a topology, in the name of the member and with its rights. The answer
-does not wait for them: its status names them, with the reason if they cannot be created. Counterpart:
+The broker creates the missing internal topics of a topology, with the member's principal and ACLs. The response does
+not wait for them: its status lists them, with the reason if they cannot be created. Counterpart:
 KafkaApis.handleStreamsGroupHeartbeat.
 """
 
@@ -26,7 +26,7 @@ def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> Ha
         names = topics_named(request.topology.subtopologies)
         try:
             check_names(names)
-        except ApiError as error:  # The refusal of a whole request has no message.
+        except ApiError as error:  # The generic error response has no message.
             return StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
         if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, names, str):
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -46,12 +46,12 @@ def _respond(heard: HeartbeatResult, context: RequestContext) -> StreamsGroupHea
 
 
 def _create(heard: HeartbeatResult, context: RequestContext) -> str:
-    """Asks for the missing topics. Returns the end of the status if that is refused, or has failed lately."""
+    """Requests the missing topics. Returns a suffix for the status if that is denied or has recently failed."""
     if not context.allows(Operation.CREATE, ResourceType.CLUSTER, log=False):
         refused = context.refused(Operation.CREATE, ResourceType.TOPIC, heard.to_create, lambda topic: topic.name)
         if refused:
             return f"; Unauthorized to CREATE on topics {some_of(sorted(refused))}."
-    # The pause lasts two heartbeats, so that every member hears of a failure.
+    # Back off for two heartbeats, so that every member sees the failure.
     pause_s = 2 * heard.response.heartbeat_interval_ms / 1000
     failures = context.node.auto_topics.create_as_given(heard.to_create, context.origin, pause_s)
     reasons = [f"{name} ({reason})" for name, reason in failures.items()]

@@ -1,7 +1,7 @@
 """StreamsGroupTopologyDescriptionUpdate (API key 93), version 0: a member sends the processors of its topology.
 
 Kafka hands them to a plug-in, and has none by default. Java plug-ins are not loaded here, so no heartbeat asks a member
-for a description, and this request gets Kafka's answer for that case.
+for a description, and this request gets Kafka's response for that case.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""SyncGroup (API key 14), versions 0-5: hand in a generation's assignment, as its leader, and fetch one's own part.
+"""SyncGroup (API key 14), versions 0-5: the group leader submits the assignment, and each member receives its part.
 
-From version 5 on a member must say what the group's protocol is (KIP-559).
+From version 5, a member must state the group's protocol (KIP-559).
 """
 
 from __future__ import annotations

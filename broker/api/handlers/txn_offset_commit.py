@@ -1,7 +1,7 @@
-"""TxnOffsetCommit (API key 28), versions 0-6: a group's positions are stored with the end of a transaction.
+"""TxnOffsetCommit (API key 28), versions 0-6: commits a group's offsets as part of a transaction.
 
-The partition that stores them has to be part of the transaction: clients see to it with AddOffsetsToTxn, and from
-version 5 on leave it to the group coordinator (KIP-890). Topics go by id from version 6 on. Counterpart:
+The group's offsets partition must be in the transaction. Clients add it with AddOffsetsToTxn; from version 5 the group
+coordinator does (KIP-890). Topics are identified by id from version 6. Counterpart:
 KafkaApis.handleTxnOffsetCommitRequest; KIP-98, KIP-447.
 """
 
@@ -22,7 +22,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
 
 LOADING_VERSION: Final = 2
-"""Producers of before may crash over COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
+"""Older producers may crash on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
 ABORTABLE_VERSION: Final = 4
 ADDING_VERSION: Final = 5
 TOPIC_ID_VERSION: Final = 6
@@ -73,7 +73,7 @@ def _operation(version: int) -> SupportedOperation:
 
 
 def _replace_later_errors(response: TxnOffsetCommitResponse, version: int) -> None:
-    """Puts errors that producers of this version know in the place of others."""
+    """Replaces errors that producers of this version do not know."""
     known = _KNOWN_ERRORS if version >= LOADING_VERSION else _KNOWN_ERRORS_BEFORE_LOADING
     for topic in response.topics:
         for partition in topic.partitions:

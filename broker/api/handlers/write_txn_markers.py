@@ -1,4 +1,4 @@
-"""WriteTxnMarkers (API key 27), versions 1-2: a transaction coordinator has the ends of transactions written here.
+"""WriteTxnMarkers (API key 27), versions 1-2: appends a transaction coordinator's commit or abort markers.
 
 Counterpart: KafkaApis.handleWriteTxnMarkersRequest.
 """
