@@ -1,12 +1,11 @@
-"""TLS between a socket's transport and whoever speaks Kafka over it: a protocol to the one, a transport to the other.
+"""TLS between a socket's transport and a Kafka connection: a protocol to the former, a transport to the latter.
 
-The owner (a server's `Connection`, a peer's link) is told of the connection at once, so that all limits hold for it,
-and sees plain bytes from the end of the handshake on. What it writes before that is kept. What comes in is decrypted
-right into the owner's buffer, as many records at a time as are there. The buffer for encrypted bytes is one for all
-connections: so one that is silent costs little memory, and one that has begun a handshake little more.
+The owner (a server's `Connection` or a peer connection) is notified immediately, so that all limits apply, and receives
+plaintext after the handshake. Earlier writes are buffered. Incoming data is decrypted directly into the owner's buffer,
+as many TLS records as are available. All connections share one ciphertext buffer, so idle and half-open connections use
+little memory.
 
-Handshakes cost a millisecond of processor time. Therefore a server has them take turns (`schedule`). Counterpart:
-SslTransportLayer.
+A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
 """
 
 from __future__ import annotations
@@ -22,15 +21,15 @@ from client.credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
 HANDSHAKE_BYTES_MAX: Final = 256 * 1024
-"""How much may come before the handshake has ended and is not read yet."""
+"""The maximum unread input before the handshake completes."""
 PIECE_BYTES: Final = 64 * 1024
-"""So much is encrypted or decrypted at once. OpenSSL keeps buffers of this size for each connection that has needed
-them, and is quickest where they fit into the processor's cache."""
+"""The bytes encrypted or decrypted per call. OpenSSL keeps buffers of this size per connection, and is fastest when
+they fit in the CPU cache."""
 GATHERED_BYTES_MAX: Final = 16 * 1024
-"""Smaller parts are sent together, for each write makes a record of its own."""
+"""Smaller parts are combined, because each write makes its own TLS record."""
 
 _RECEIVED: Final = memoryview(bytearray(256 * 1024))
-"""Encrypted bytes, from the moment in which they are read to the end of the same callback."""
+"""Received ciphertext, valid until the end of the callback."""
 _NOTHING: Final = memoryview(b"")
 _NO_MORE: Final = "it sends nothing any more"
 _HANDSHAKE: Final = 0x16
@@ -38,7 +37,7 @@ _ALERT: Final = 0x15
 
 
 class TlsOwner(Protocol):
-    """Who speaks over TLS: an asyncio.BufferedProtocol that wants to know when the handshake is done."""
+    """An asyncio.BufferedProtocol that is notified when the handshake completes."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None: ...
     def secured(self) -> None: ...
@@ -50,7 +49,7 @@ class TlsOwner(Protocol):
 
 
 Schedule = Callable[[Callable[[], None], bool], None]
-"""Does a step of a handshake, now or later. It is told whether this side has done its first one."""
+"""Runs a handshake step, now or later. The flag says whether this side has run its first step."""
 
 
 def _at_once(step: Callable[[], None], has_begun: bool) -> None:
@@ -83,7 +82,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         server_name: str | None = None,
         schedule: Schedule = _at_once,
     ) -> None:
-        """`server_name` is that of the server, on the client's side."""
+        """`server_name` is set on the client side."""
         self._owner = owner
         self._context = context
         self._schedule = schedule
@@ -128,9 +127,10 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def eof_received(self) -> bool:
         if self._has_begun:
-            self._step_handshake()  # What came right before the end may say why, and waits for its turn.
+            # The last input may contain an alert with the reason, and its step may still be queued.
+            self._step_handshake()
         if not self._is_secured and self._has_bytes and self._failure is None:
-            # Some clients do so when they do not trust the certificate, and say nothing of it.
+            # Some clients disconnect without an alert when they do not trust the certificate.
             self._failure = AuthenticationError("it hung up during the TLS handshake")
         return False
 
@@ -169,17 +169,17 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._deliver()
 
     def _fail(self, reason: str) -> None:
-        # Where a server does not accept our certificate, we hear of it only after the handshake.
+        # A client learns only after the handshake that the server rejected its certificate.
         is_unauthenticated = not (self._is_secured and self._is_server)
         self._failure = AuthenticationError(reason) if is_unauthenticated else ConnectionError(reason)
         if self._raw is not None:
-            self._flush()  # There may be an alert that tells the other side.
+            self._flush()  # Send any pending alert.
             self._raw.close()
 
     # Bytes in.
 
     def _deliver(self, received: memoryview = _NOTHING) -> None:
-        """Decrypts what has come, now and before, and gives it to the owner as long as it reads."""
+        """Decrypts new and buffered input, and passes it to the owner while the owner is reading."""
         owner, position, filled, size = self._owner, 0, 1, 1
         problem = ""
         while filled == size and not (problem or self._is_paused or self._raw is None):
@@ -192,10 +192,10 @@ class TlsTransport(asyncio.BufferedProtocol):
                     self._incoming.write(received[position : position + PIECE_BYTES])
                     position += PIECE_BYTES
                 try:
-                    # With a buffer it returns how many bytes it put there; the stubs know the other case only.
+                    # With a buffer, `read` returns a count; the type stubs lack that overload.
                     count = cast(int, self._tls.read(size - filled, cast(bytearray, buffer[filled:])))
                 except ssl.SSLWantReadError:
-                    continue  # There was only a part of a record.
+                    continue  # The TLS record is incomplete.
                 except ssl.SSLError as error:
                     problem = describe_handshake_error(error, is_server=self._is_server)
                     break
@@ -203,7 +203,7 @@ class TlsTransport(asyncio.BufferedProtocol):
                     problem = _NO_MORE
                     break
                 filled += count
-            del buffer  # The owner may want to make it longer.
+            del buffer  # The owner may need to resize it.
             if filled:
                 owner.buffer_updated(filled)
         if position < len(received):
@@ -272,7 +272,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         if self._raw is None:
             return
         if self._is_secured and not self._raw.is_closing():
-            with suppress(ssl.SSLError):  # It wants to hear the same from the other side, which nobody waits for.
+            with suppress(ssl.SSLError):  # We do not wait for the peer's close_notify.
                 self._tls.unwrap()
             self._flush()
         self._raw.close()

@@ -1,4 +1,4 @@
-"""What went over connections that this node opened, counted for the metrics page. Counterpart: Selector's metrics."""
+"""Traffic counters of outgoing connections, for metrics. Counterpart: Selector's metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Which ACLs a request to describe or delete some is about. Counterpart: AclBindingFilter, ResourcePatternFilter."""
+"""Matches ACLs against the filters of DescribeAcls and DeleteAcls. Counterpart: AclBindingFilter,
+ResourcePatternFilter."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from protocol.messages.delete_acls import DeleteAclsRequest
 from protocol.messages.describe_acls import DescribeAclsRequest
 
 _TYPE, _NAME, _PATTERN, _PRINCIPAL, _HOST, _OPERATION, _PERMISSION = map(itemgetter, range(7))
-"""The fields of an Acl: there may be a hundred thousand to look at."""
+"""Indexes of an Acl's fields, for speed: a filter may scan 100,000 ACLs."""
 
 ACLS_AT_ONCE: Final = 200
 FEW: Final = 5
@@ -24,7 +25,7 @@ FilterRequest: TypeAlias = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFil
 
 
 class AclFilter(NamedTuple):
-    """What a field does not say, which is null or ANY, holds for all."""
+    """A field that is null or ANY matches everything."""
 
     resource_type: int
     name: str | None
@@ -81,11 +82,10 @@ class AclFilter(NamedTuple):
 
 
 class FilteredAcls:
-    """The same for many filters: those that name a resource or a user look at its ACLs alone. There may be so many that
-    it pauses on the way."""
+    """Applies many filters in steps. A filter that names a resource or a principal scans only its ACLs."""
 
     def __init__(self, acls: Mapping[Uuid, Acl], filters: int) -> None:
-        """`filters` is how many there are: for few it takes longer to sort the ACLs than to look at all of them."""
+        """`filters` is their number: for a few, scanning all ACLs is faster than indexing them."""
         self._acls = acls
         self._is_sorted = filters > FEW
         self._by_name: dict[str, list[Entry]] | None = None

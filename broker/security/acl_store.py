@@ -1,12 +1,11 @@
-"""The ACLs of the cluster, in the order in which they are asked for: which of them decides about a name?
+"""The cluster's ACLs, indexed for authorization.
 
     resource type -> literal or prefixed -> name -> (principal, host) -> ACLs
 
-A question costs a few look-ups, however many ACLs there are: for the name itself, for `*`, and for those of its
-beginnings that are as long as some prefixed pattern. An ACL that says no comes before all that say yes.
+A check takes a few lookups, regardless of the number of ACLs: for the name, for `*`, and for each prefix of the name
+that is as long as some prefixed pattern. A deny ACL overrides all allow ACLs.
 
-Counterpart: AclCache and StandardAuthorizerData.findAclRule, of which this is the same function; and
-Authorizer.authorizeByResourceType.
+Counterpart: AclCache, StandardAuthorizerData.findAclRule (with identical results), Authorizer.authorizeByResourceType.
 """
 
 from __future__ import annotations
@@ -26,10 +25,10 @@ _ALLOWED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS, Operation.ALL}),
 }
-"""Who may read may also describe, and so on. That holds for ACLs that allow, and not for those that deny."""
+"""Implied operations: Read implies Describe, and so on. This applies to allow ACLs only."""
 
 PrincipalAndHost = tuple[str, str]
-"""A principal and a host, either of which may stand for all."""
+"""Either may be a wildcard."""
 Rules = dict[PrincipalAndHost, tuple[Acl, ...]]
 K = TypeVar("K")
 V = TypeVar("V")
@@ -37,13 +36,13 @@ V = TypeVar("V")
 
 class AclDecision(NamedTuple):
     acl: Acl | None
-    """The ACL that decides, if any does."""
+    """The deciding ACL, if any."""
     has_acls: bool
-    """Whether there are ACLs about the resource at all, be it for others."""
+    """Whether the resource has any ACLs, even for other principals."""
 
 
 class _ResourceAcls:
-    """The ACLs about resources of one type."""
+    """The ACLs of one resource type."""
 
     __slots__ = ("_longest_first", "by_principal", "lengths", "literal", "prefixed")
 
@@ -51,7 +50,7 @@ class _ResourceAcls:
         self.literal: dict[str, Rules] = {}
         self.prefixed: dict[str, Rules] = {}
         self.lengths: Counter[int] = Counter()
-        """How many prefixes there are of each length."""
+        """The number of prefixes of each length."""
         self._longest_first: list[int] = []
         self.by_principal: dict[str, dict[Acl, None]] = {}
 
@@ -63,7 +62,7 @@ class _ResourceAcls:
         return copied
 
     def count_length(self, name: str, change: int) -> None:
-        """Takes note of a prefix that has come or gone."""
+        """Counts an added or removed prefix."""
         self.lengths[len(name)] += change
         if not self.lengths[len(name)]:
             del self.lengths[len(name)]
@@ -73,7 +72,7 @@ class _ResourceAcls:
         return self.prefixed if acl.pattern_type == PatternType.PREFIXED else self.literal
 
     def rules_for(self, name: str) -> Iterator[Rules]:
-        """Yields what there is about a name: the longest pattern first, and last what is about all names."""
+        """Yields the rules that match a name: the longest pattern first, and the wildcard last."""
         if (rules := self.literal.get(name)) is not None:
             yield rules
         if self.prefixed:
@@ -91,11 +90,11 @@ class AclStore:
         self._count = 0
         self._networks = Networks()
         self._own: set[int] | None = None
-        """Those of the innermost mappings that no other store has, by `id`. None stands for all."""
+        """The `id`s of the innermost mappings that are not shared with another store. None means all."""
 
     def copy(self) -> AclStore:
-        """Returns a store that can be changed while this one stays as it is, until `settle` is called. It costs no more
-        than what is changed, and a look at each name."""
+        """Returns a copy-on-write store. This one stays unchanged until `settle` is called. The cost is one step per
+        name, plus the changes."""
         copied = type(self)()
         copied._kinds = {resource_type: kind.copy() for resource_type, kind in self._kinds.items()}
         copied._count = self._count
@@ -104,11 +103,11 @@ class AclStore:
         return copied
 
     def settle(self) -> None:
-        """Has the store know that the one it is a copy of is not used any more."""
+        """Declares that the original of this copy is no longer used."""
         self._own = None
 
     def _to_change(self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
-        """Returns the mapping of a name, which is the store's own from now on."""
+        """Returns a name's mapping, after copying it if it is shared."""
         mapping = mappings.get(name)
         if mapping is None:
             mapping = mappings[name] = {}
@@ -138,7 +137,7 @@ class AclStore:
         self._networks.count(acl.host, 1)
 
     def remove(self, acl: Acl) -> None:
-        """Removes an ACL that was added. Where an equal one was added as well, under another id, that one stays."""
+        """Removes an ACL. An equal ACL that was added under another id stays."""
         kind = self._kinds[acl.resource_type]
         names = kind.names(acl)
         rules = self._to_change(names, acl.resource_name)
@@ -163,11 +162,11 @@ class AclStore:
             kind.count_length(acl.resource_name, -1)
 
     def _hosts(self, address: str) -> tuple[str, ...]:
-        """Returns what ACLs may call a host."""
+        """Returns the ACL host values that match an address."""
         return address, WILDCARD, *self._networks.with_address(address)
 
     def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
-        """Returns the ACL that decides whether the principal may do something to the resource of that name."""
+        """Returns the ACL that allows or denies the operation."""
         kind = self._kinds.get(resource_type)
         if kind is None:
             return _NOTHING
@@ -201,8 +200,8 @@ class AclStore:
         *,
         default: bool,
     ) -> Set[str] | None:
-        """Returns those of many names to which the principal may not do something, where `default` holds for names that
-        no ACL is about. Returns None if it is no less work to ask for each."""
+        """Returns the denied names, with `default` for names without ACLs. Returns None if checking each name is as
+        fast."""
         kind = self._kinds.get(resource_type, _ResourceAcls())
         identities = dict.fromkeys((principal, EVERYONE))
         if sum(len(kind.by_principal.get(each, ())) for each in identities) > len(names) * ACLS_A_NAME:
@@ -216,14 +215,15 @@ class AclStore:
         if denied:
             refused = refused | (names - denied.others(names))
         if default and refused:
-            # Nobody is refused what no ACL is about.
+            # Names without ACLs are allowed.
             refused = refused - Patterns(kind.literal.keys(), kind.prefixed).others(refused)
         return refused
 
     def allows_some(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
-        """Whether ACLs let the principal do something to any name that there could be.
+        """Whether ACLs allow the operation on at least one possible name.
 
-        Only ACLs about this very operation, or all of them, count."""
+        Only ACLs for this exact operation or for All count.
+        """
         kind = self._kinds.get(resource_type)
         if kind is None:
             return False
@@ -259,6 +259,5 @@ _NOTHING: Final = AclDecision(None, False)
 
 
 def _order(acl: Acl) -> tuple[int, str, str]:
-    """The order in which Kafka keeps the ACLs of one resource. Its log names the first that denies and the last that
-    allows."""
+    """Kafka's order of the ACLs of one resource. Its audit log names the first deny and the last allow."""
     return acl.operation, acl.principal, acl.host

@@ -1,8 +1,7 @@
-"""Who may do what: ACLs, super users, and what holds where no ACL says anything.
+"""The authorizer: ACLs, super users, and the default for resources without ACLs.
 
-A node has one authorizer or none, as `authorizer.class.name` says; without one everybody may do everything, and nobody
-asks. The ACLs come with the metadata, to which this is a publisher. Each decision goes to the log that Apache Kafka
-calls `kafka.authorizer.logger`, in its words: refusals as INFO, what was allowed as DEBUG.
+`authorizer.class.name` enables it; without it, everything is allowed and nothing is checked. It receives the ACLs as a
+metadata publisher. Decisions go to `kafka.authorizer.logger` in Kafka's format: denials at INFO, grants at DEBUG.
 
 Counterpart: StandardAuthorizer, AclPublisher (KIP-801), AuthHelper.
 """
@@ -33,31 +32,30 @@ audit_logger = logging.getLogger("kafka.authorizer.logger")
 
 GRANTED_MAX: Final = 10_000
 FEW: Final = 50
-"""So many names are asked for one by one."""
+"""Up to this many names are checked individually."""
 LINES_AT_ONCE: Final = 100
-"""How many refusals are written down in one turn of the loop. A request may have tens of thousands of topics."""
+"""Denials logged per loop iteration. A request may have tens of thousands of topics."""
 UNLOGGED_MAX: Final = 50_000
-"""How many refusals may wait to be written down."""
+"""The maximum number of denials waiting to be logged."""
 
 ANY_NAME: Final = "hardcode"
-"""The name that Kafka asks for when the question is whether a user may do something to any resource of a type."""
+"""The name that Kafka uses to check whether an operation is allowed on any resource of a type."""
 
 
 class Authorizer:
     def __init__(self, super_users: Iterable[str], *, allows_without_acl: bool = False) -> None:
-        """`allows_without_acl` says what holds for a resource that no ACL is about."""
+        """`allows_without_acl` is the decision for resources without ACLs."""
         self._super_users = frozenset(super_users)
         self._allows_without_acl = allows_without_acl
         self._acls = AclStore()
         self._is_loaded = False
         self._granted: set[tuple[str, str, int, int, str]] = set()
-        """What ACLs were found to allow lately. Clients ask for the same again and again."""
+        """A cache of recent grants, because clients repeat the same requests."""
         self.allowed = self.denied = 0
-        """How often somebody was allowed something, or denied it."""
         self._writing: set[asyncio.Task[None]] = set()
         self._unwritten = 0
         self.generation = 0
-        """Counts the changes of ACLs. What was decided before may not hold any more."""
+        """Increases with every ACL change, which invalidates earlier decisions."""
 
     def allows(
         self,
@@ -69,9 +67,10 @@ class Authorizer:
         log: bool = True,
         references: int = 1,
     ) -> bool:
-        """Whether the sender may do this to a resource. `references` says how often the request names it.
+        """Whether the sender is authorized. `references` is how often the request names the resource.
 
-        Without `log` a refusal is not written down, because nobody has asked for the resource by its name."""
+        Turn off `log` to keep denials of resources that the request does not name out of the audit log.
+        """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):
             self.allowed += 1
@@ -97,8 +96,8 @@ class Authorizer:
         return is_allowed
 
     def has_granted(self, principal: str, client_host: str, operation: Operation, topics: Iterable[str]) -> bool:
-        """Whether `refused` would allow all of it without a look at the ACLs or a line in the log. Whoever relies on it
-        calls `relied_on`."""
+        """Whether `refused` would allow all topics from the cache, without logging. A caller that uses the result must
+        call `relied_on`."""
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
         if principal in self._super_users:
@@ -112,7 +111,7 @@ class Authorizer:
     def refused(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Iterable[str], *, log: bool = True
     ) -> frozenset[str]:
-        """Returns the names of those resources to which the sender may not do this."""
+        """Returns the names for which the sender is not authorized."""
         counts = Counter(names)
         if len(counts) > FEW and not audit_logger.isEnabledFor(logging.DEBUG):
             refused = self._refused(origin, operation, resource, counts.keys())
@@ -137,7 +136,7 @@ class Authorizer:
         )
 
     def operations(self, origin: Origin, resource: ResourceType, name: str) -> int:
-        """Returns what the sender may do to a resource, as a bit field: bit n is the operation with the number n."""
+        """Returns the sender's authorized operations on a resource: bit n stands for operation n."""
         if origin.is_own or origin.principal in self._super_users:
             return ALL_OPERATIONS[resource]
         return sum(
@@ -153,7 +152,7 @@ class Authorizer:
     def _refused(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Set[str]
     ) -> Set[str] | None:
-        """Does the same for many names in a fraction of the time; None where it would not."""
+        """A faster `refused` for many names. Returns None if it would not be faster."""
         if origin.is_own or origin.principal in self._super_users:
             return frozenset()
         self._check_loaded()
@@ -163,8 +162,8 @@ class Authorizer:
     def _log_denials(
         self, origin: Origin, operation: Operation, resource: ResourceType, refused: Mapping[str, int]
     ) -> None:
-        """Writes down many refusals, with how often each name was asked for: some in each turn of the loop. Where a
-        client has so many that they pile up, their number has to do."""
+        """Logs many denials with their reference counts, a few per loop iteration. If too many pile up, only their
+        number is logged."""
         if self._unwritten + len(refused) > UNLOGGED_MAX:
             requested = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"
             audit_logger.info("Principal = %s on %d resources of type %s", requested, len(refused), resource.name)
@@ -222,7 +221,7 @@ class Authorizer:
         return None
 
     async def _change_copy(self, changes: Mapping[Uuid, Acl | None], known: Mapping[Uuid, Acl]) -> None:
-        """Changes all ACLs at once. Until then those of before decide, never some of either."""
+        """Swaps in all changes atomically, so that no decision sees a mix of old and new ACLs."""
         acls = self._acls.copy()
         for some in portions(changes.items(), CHANGES_AT_ONCE):
             for acl_id, acl in some:
@@ -239,7 +238,7 @@ class Authorizer:
 
 
 def _change(acls: AclStore, before: Acl | None, acl: Acl | None) -> bool:
-    """Puts an ACL, or none, into the place of another. Returns whether it is another."""
+    """Replaces an ACL with another, or with none. Returns whether anything changed."""
     if before == acl:
         return False
     if before is not None:
@@ -276,7 +275,7 @@ def _format_acl(acl: Acl) -> str:
 
 
 def _name(kind: type[IntEnum], number: int) -> str:
-    """Returns Kafka's name of a number. Records of later releases may have numbers that nobody knows here."""
+    """Returns Kafka's name for an enum value. Records of later releases may contain unknown values."""
     return next((each.name for each in kind if each == number), "UNKNOWN")
 
 

@@ -1,4 +1,4 @@
-"""The authorizer that a node's configuration asks for."""
+"""Creates the configured authorizer."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def new_authorizer(config: NodeConfig) -> Authorizer | None:
-    """Returns None where everybody may do everything."""
+    """Returns None if authorization is disabled."""
     if not has_authorizer(config):
         return None
     from broker.security.authorizer import Authorizer  # only needed with an authorizer

@@ -1,7 +1,7 @@
-"""Whose a bearer token is: JSON Web Tokens that an issuer has signed, or for tests such as anybody writes.
+"""Validates OAUTHBEARER tokens: signed JSON Web Tokens, or unsigned ones for testing.
 
-Signatures must be asymmetric: with a shared secret, whoever checks a token could make one. Tokens without a signature
-are accepted only where nothing says who signs, as Apache Kafka does, and a warning tells so.
+Signatures must be asymmetric, because a shared secret would let every validator forge tokens. As in Apache Kafka,
+unsigned tokens are accepted only if no signing keys are configured, and a warning is logged.
 
 Counterpart: BrokerJwtValidator, OAuthBearerUnsecuredValidatorCallbackHandler (KIP-255, KIP-768).
 """
@@ -48,12 +48,12 @@ ANY_AUDIENCE: Final = "sasl.oauthbearer.allow.unverified.audience"
 ANY_ISSUER: Final = "sasl.oauthbearer.allow.unverified.issuer"
 
 FILE_S: Final = 1.0
-"""For how long the keys of a file are taken for its content. Whose key was taken out of it shall not get in."""
+"""How long the keys of a file are cached. This is short, so that a removed key stops working quickly."""
 _NO_KEYS: Final = "the keys of bearer tokens cannot be read"
 
 
 def validator(sasl: SaslProperties, context: LoginContext) -> Validate:
-    """Returns what checks the tokens of a listener. Raises CredentialsError."""
+    """Returns a listener's token validator. Raises CredentialsError."""
     handler = sasl.text(OAUTHBEARER, HANDLER)
     if handler is not None and handler != _UNSIGNED and handler not in _SIGNED:
         raise CredentialsError(f"{HANDLER} for OAUTHBEARER: Java classes are not loaded ({handler})")
@@ -75,7 +75,7 @@ def validator(sasl: SaslProperties, context: LoginContext) -> Validate:
 
 class SignedTokens:
     def __init__(self, sasl: SaslProperties, url: str, context: LoginContext) -> None:
-        import jwt  # only who checks signatures needs it
+        import jwt  # only needed for signed tokens
 
         from broker.security.signing_keys import RefreshPolicy, SigningKeys
 
@@ -120,7 +120,7 @@ class SignedTokens:
             )
 
     def __call__(self, token: str) -> Identity:
-        """Returns whose the token is. Raises InvalidToken or Undecided."""
+        """Returns the token's identity. Raises InvalidTokenError or AuthenticationPendingError."""
         jwt = self._jwt
         outdated = self.keys.outdated()
         if outdated is not None:
@@ -143,7 +143,7 @@ class SignedTokens:
         return Identity(_name(claims, self._name_claim), self._expiry_ms(claims))
 
     def _signed_claims(self, token: str, header: dict[str, Any]) -> dict[str, Any] | None:
-        """Returns what the token says; None if no key that is known has signed it."""
+        """Returns the token's claims, or None if no known key has signed it."""
         jwt = self._jwt
         for key in self.keys.matching_keys(header):
             with suppress(jwt.InvalidSignatureError, jwt.InvalidKeyError):
@@ -153,7 +153,7 @@ class SignedTokens:
                     algorithms=[header["alg"]],
                     audience=self._audience or None,
                     issuer=self._issuer,
-                    # Times are checked by this node's clock, and an audience that nobody expects by us.
+                    # We check the times ourselves, with the node's clock, and also an unexpected audience.
                     options={
                         "require": ["exp", "iat"],
                         "verify_aud": bool(self._audience),
@@ -179,7 +179,7 @@ def _is_true(sasl: SaslProperties, name: str) -> bool:
 
 
 class UnsignedTokens:
-    """Tokens as Kafka's clients make them by themselves when nothing says where tokens come from."""
+    """The unsigned tokens that Kafka's clients create when no token endpoint is configured."""
 
     def __init__(self, sasl: SaslProperties, wall_ms: Callable[[], int]) -> None:
         module = sasl.find_module(OAUTHBEARER)
@@ -194,7 +194,7 @@ class UnsignedTokens:
         self._skew_ms = int(skew)
 
     def __call__(self, token: str) -> Identity:
-        """Returns whom the token names. Raises InvalidToken."""
+        """Returns the token's identity. Raises InvalidTokenError."""
         claims = _unsigned_claims(token)
         name = _name(claims, self._name_claim)
         now_ms, expires, issued = self._wall_ms(), claims.get("exp"), claims.get("iat")

@@ -1,7 +1,6 @@
-"""What somebody may do to many resources at once: an answer for each name costs less than a microsecond, once the ACLs
-that are about them have been looked through.
+"""Authorizes many resource names at once, in under a microsecond each after one scan of the relevant ACLs.
 
-It says the same as `AclStore.verdict`, and not by which ACL.
+The results equal those of `AclStore.verdict`, but do not name the deciding ACL.
 """
 
 from __future__ import annotations
@@ -14,19 +13,19 @@ from broker.metadata.image import Acl
 from protocol.acls import WILDCARD, PatternType
 
 ACLS_A_NAME: Final = 30
-"""To look through so many ACLs takes as long as to look up one name."""
+"""Scanning this many ACLs takes as long as looking up one name."""
 
 
 class Patterns:
-    """Names, and beginnings of names."""
+    """A set of literal names and prefixes."""
 
     __slots__ = ("_all", "_names", "_prefixes")
 
     def __init__(self, names: Set[str], prefixes: Iterable[str]) -> None:
         self._names = names
         self._all = WILDCARD in self._names
-        # Without those that have another as their beginning. So of any name at most one can be the beginning: the last
-        # that does not come after it. A first one that comes after it is compared in vain.
+        # Drop prefixes that extend another prefix. Then at most one can match a name: the last that does not sort after
+        # it. If all sort after the name, the comparison simply fails.
         self._prefixes: list[str] = []
         for prefix in sorted(prefixes):
             if not self._prefixes or not prefix.startswith(self._prefixes[-1]):
@@ -36,7 +35,7 @@ class Patterns:
         return bool(self._names or self._prefixes)
 
     def others(self, names: Set[str]) -> Set[str]:
-        """Returns the names that do not fit."""
+        """Returns the names that do not match."""
         if self._all:
             return frozenset()
         left, prefixes = names - self._names, self._prefixes
@@ -46,8 +45,8 @@ class Patterns:
 
 
 def patterns_of(acls: Iterable[Acl], operations: Iterable[int], permission: int) -> Patterns:
-    """Returns what the ACLs are about that allow, or deny, one of the operations."""
-    wanted, permission = frozenset(map(int, operations)), int(permission)  # plain numbers are quicker to compare
+    """Returns the patterns of the ACLs that allow, or deny, one of the operations."""
+    wanted, permission = frozenset(map(int, operations)), int(permission)  # plain ints compare faster
     chosen = [acl for acl in acls if acl.operation in wanted and acl.permission_type == permission]
     return Patterns(
         {acl.resource_name for acl in chosen if acl.pattern_type != PatternType.PREFIXED},

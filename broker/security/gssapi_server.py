@@ -1,7 +1,7 @@
-"""GSSAPI on the server's side: who a Kerberos ticket is of.
+"""The GSSAPI server: authenticates a client by its Kerberos ticket.
 
-After the tickets the two sides agree on what protects the rest of the connection: nothing, since TLS is there for that.
-The service's key is in a keytab, which the login module names. Counterpart: the GssKrb5Server of Java, and
+After the tickets, both sides negotiate a security layer; this server offers none, because TLS provides it. The service
+key is in the keytab that the login module names. Counterpart: Java's GssKrb5Server, and
 SaslServerAuthenticator.createSaslKerberosServer (RFC 4752).
 """
 
@@ -22,7 +22,7 @@ GSSAPI: Final = "GSSAPI"
 
 
 def gssapi_servers(sasl: SaslProperties) -> Callable[[], GssapiServer]:
-    """Returns what makes exchanges. Raises CredentialsError."""
+    """Returns a factory of servers. Raises CredentialsError."""
     gssapi = library()
     options = sasl.module(GSSAPI).options
     principal, keytab = options.get("principal", ""), keytab_of(options)
@@ -65,7 +65,7 @@ class GssapiServer:
             raise CredentialsRejectedError("the client wants a protection that was not offered")
         principal = str(self._context.initiator_name)
         try:
-            # Whoever the client asks to be in its last message: it is who its ticket is of.
+            # The identity comes from the ticket; the authorization id in the last message is ignored.
             self.identity = Identity(self._names.name_of(principal))
         except NoMatchingRuleError as error:
             raise CredentialsRejectedError(str(error)) from None

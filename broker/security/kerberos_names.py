@@ -1,9 +1,9 @@
 """`sasl.kerberos.principal.to.local.rules`: from a Kerberos principal to a user name.
 
     DEFAULT                                      alice@REALM and alice/host@REALM are alice, in this node's realm only
-    RULE:[1:$1@$0](.*@OTHER)s/@.*//L             by the number of parts: a text, which must match, and a replacement
+    RULE:[1:$1@$0](.*@OTHER)s/@.*//L             by the number of parts: a format, a pattern and a replacement
 
-The first rule that fits counts. Counterpart: KerberosShortNamer, KerberosRule.
+The first matching rule applies. Counterpart: KerberosShortNamer, KerberosRule.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _PRINCIPAL: Final = re.compile(r"([^/@]*)(?:/([^/@]*))?@([^/@]*)")
 
 
 class NoMatchingRuleError(Exception):
-    """No rule has a user name for the principal."""
+    """No rule maps the principal to a user name."""
 
 
 class _Rule(NamedTuple):
@@ -39,12 +39,12 @@ class _Rule(NamedTuple):
 
 class KerberosNames:
     def __init__(self, rules: Sequence[str], realm: str) -> None:
-        """`realm` is this node's own. Raises CredentialsError."""
+        """`realm` is the node's default realm. Raises CredentialsError."""
         self._realm = realm
         self._rules = [_parse_rule(rule) for rule in rules]
 
     def name_of(self, principal: str) -> str:
-        """Raises NoName."""
+        """Raises NoMatchingRuleError."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
             raise NoMatchingRuleError(f"{principal} is no Kerberos principal with a realm")

@@ -1,7 +1,7 @@
-"""JSON Web Key Sets: the public keys in them, and which of these may have signed a token.
+"""Parses JSON Web Key Sets (JWKS), and selects the keys that may have signed a token.
 
-An issuer also publishes keys for other uses, and of kinds that nobody here knows. They are passed over (RFC 7517, 5).
-Counterpart: JsonWebKeySet and VerificationJwkSelector of jose4j, which Kafka uses.
+Keys for other uses and of unknown types are skipped (RFC 7517, 5). Counterpart: JsonWebKeySet and
+VerificationJwkSelector of jose4j, which Kafka uses.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ _TYPES: Final = {
     **dict.fromkeys(("ES256", "ES384", "ES512"), "EC"),
     "EdDSA": "OKP",
 }
-"""The kind of key that each algorithm takes. All are asymmetric: a secret that checks tokens could make some, too."""
+"""The key type of each algorithm. All are asymmetric, because a shared secret could also forge tokens."""
 
 
 class SigningKey(NamedTuple):
     type: str
     id: str | None
     algorithm: str | None
-    """The only one that it is for; None for every one that takes such a key."""
+    """The key's only algorithm; None allows every algorithm for its type."""
     key: Any
     """The public key, as PyJWT takes it."""
 
@@ -41,7 +41,7 @@ def parse_keys(data: bytes) -> list[SigningKey]:
 
 
 def _parse_key(entry: Any) -> SigningKey | None:
-    """Returns None for a key that is for something else, or cannot be read."""
+    """Returns None for a key that is malformed or not for signatures."""
     try:
         if entry.get("use") not in (None, "sig") or "verify" not in (entry.get("key_ops") or ["verify"]):
             return None
@@ -54,7 +54,7 @@ def _parse_key(entry: Any) -> SigningKey | None:
 
 
 def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
-    """Returns the keys that may have signed a token with that header. Where one side names no key, any may have."""
+    """Returns the keys that may have signed a token with this header. A missing key id on either side matches any."""
     algorithm, key_id = header.get("alg"), header.get("kid")
     return [
         key

@@ -1,7 +1,7 @@
-"""What a listener demands of those who connect: how they speak, and how they show who they are.
+"""The TLS and SASL requirements of one listener.
 
-There is one for each listener. It is given new properties when keys or certificates change; connections that
-are open stay as they are. Counterpart: the ChannelBuilders, DefaultKafkaPrincipalBuilder.
+New properties are applied when keys or certificates change; open connections are not affected. Counterpart: the
+ChannelBuilders, DefaultKafkaPrincipalBuilder.
 """
 
 from __future__ import annotations
@@ -21,19 +21,20 @@ if TYPE_CHECKING:
     from client.credentials.stores import Properties, ReadFile
 
 UNAUTHENTICATED_BYTES_MAX: Final = 512 * 1024
-"""How large a request may be of somebody who has not shown who he is."""
+"""The maximum request size before authentication."""
 
 
 class SaslConfig(Protocol):
-    """What a listener demands of logins."""
+    """The SASL configuration of a listener."""
 
     @property
     def mechanisms(self) -> tuple[str, ...]: ...
 
     def login(self, before: Session | None) -> Login | None:
-        """Returns the state of a client that has to log in.
+        """Returns the state of a new authentication.
 
-        `before` is the session that is to be renewed; None says that it is too early for that."""
+        `before` is the session to re-authenticate. The result is None if it is too early for that.
+        """
         ...
 
 
@@ -46,8 +47,8 @@ class ListenerSecurity:
         sasl: SaslConfig | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
-        """`protocol` is the listener's security protocol. `sasl` is for one that wants logins. `now_ms` is for stores
-        with several keys; without it the system's clock does. Raises CredentialsError."""
+        """`protocol` is the security protocol, and `sasl` is required if that uses SASL. `now_ms` selects among the
+        keys of a store, and defaults to the system clock. Raises CredentialsError."""
         self.protocol = protocol
         self._sasl = sasl
         self.is_over_tls = protocol in OVER_TLS
@@ -58,7 +59,7 @@ class ListenerSecurity:
         self._tls_state = self.prepared(properties or {})
 
     def prepared(self, properties: Properties) -> TlsState | None:
-        """Returns what `adopt` takes. This reads files, and may be done on any thread. Raises CredentialsError."""
+        """Loads the state for `adopt`. This reads files and may run on any thread. Raises CredentialsError."""
         if not self.is_over_tls:
             return None
         from broker.security.tls_state import load_tls_state  # only needed with TLS or SASL
@@ -67,13 +68,14 @@ class ListenerSecurity:
 
     @property
     def tls_state(self) -> TlsState | None:
-        """What is in force; None on a listener in plain text."""
+        """The current TLS state; None on a plaintext listener."""
         return self._tls_state
 
     def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
-        """Raises CredentialsError if a listener that is open cannot go on with new terms.
+        """Raises CredentialsError if an open listener cannot switch to the new TLS state.
 
-        With `is_between_brokers` those with the old terms and those with the new ones must accept each other."""
+        With `is_between_brokers`, brokers with the old and the new state must accept each other.
+        """
         if tls_state is None or self._tls_state is None:
             return
         from broker.security.tls_state import check_inter_broker, check_renewal
@@ -83,15 +85,15 @@ class ListenerSecurity:
             check_inter_broker(self._tls_state, tls_state)
 
     def adopt(self, tls_state: TlsState | None) -> None:
-        """Takes new terms. Connections that are open keep the old ones."""
+        """Switches to a new TLS state. Open connections keep the old one."""
         self._tls_state = tls_state
 
     def tls(self) -> ssl.SSLContext | None:
-        """Returns what new connections speak TLS with; None on a listener in plain text."""
+        """Returns the TLS context for new connections; None on a plaintext listener."""
         return None if self._tls_state is None else self._tls_state.context
 
     def principal_of_certificate(self, transport: asyncio.BaseTransport) -> str:
-        """Returns who a client is by its certificate. Raises MappingError if the rules have no name for it."""
+        """Returns the principal of a client certificate. Raises MappingError if no rule matches."""
         speaker = transport.get_extra_info("ssl_object")
         certificate = None if speaker is None else speaker.getpeercert(binary_form=True)
         if certificate is None or self._tls_state is None:
@@ -103,20 +105,21 @@ class ListenerSecurity:
 
     @property
     def requires_authentication(self) -> bool:
-        """Whether a client has something to do before it is served."""
+        """Whether a client must complete TLS or SASL before it is served."""
         return self.protocol != PLAINTEXT
 
     @property
     def mechanisms(self) -> tuple[str, ...]:
-        """The SASL mechanisms by which clients may log in; none on a listener without SASL."""
+        """The enabled SASL mechanisms; empty on a listener without SASL."""
         return () if self._sasl is None else self._sasl.mechanisms
 
     def authentication(self, before: Session | None = None) -> Login | None:
-        """Returns the state of a new connection; None where nobody is asked who he is.
+        """Returns the state of a new SASL authentication; None on a listener without SASL.
 
-        `before` is the login of an open connection that is to be renewed."""
+        `before` is the session to re-authenticate.
+        """
         return None if self._sasl is None else self._sasl.login(before)
 
 
 OPEN: Final = ListenerSecurity()
-"""Demands nothing."""
+"""A plaintext listener without authentication."""

@@ -1,11 +1,10 @@
-"""One client's way to its rights on a SASL listener, without sockets: from its first request to its login, and later
-from one login to the next.
+"""The state machine of SASL authentication and re-authentication on one connection, without I/O.
 
     SaslHandshake (mechanism) -> SaslAuthenticate, as often as the mechanism needs it -> a session
 
-After a handshake of version 0 bare tokens come in place of SaslAuthenticate. A client may log in anew over the same
-connection, by the same mechanism and as the same principal; where sessions end, it must. Counterpart:
-SaslServerAuthenticator (KIP-43, KIP-152, KIP-368).
+After a version 0 handshake, raw tokens replace SaslAuthenticate. A client may re-authenticate on the same connection
+with the same mechanism and principal, and must do so if sessions expire. Counterpart: SaslServerAuthenticator (KIP-43,
+KIP-152, KIP-368).
 """
 
 from __future__ import annotations
@@ -17,11 +16,11 @@ from broker.security.mechanisms import BearerServer, CredentialsRejectedError, I
 from protocol.errors import ErrorCode
 
 RENEWAL_PAUSE_S: Final = 1.0
-"""A client may not log in anew more often."""
+"""The minimum interval between re-authentications."""
 
 
 class Session(NamedTuple):
-    """What a login is good for. Times are those of the monotonic clock."""
+    """An authenticated session. Times are monotonic."""
 
     mechanism: str
     principal: str
@@ -29,11 +28,11 @@ class Session(NamedTuple):
     ends_s: float | None = None
     is_renewed: bool = False
     is_by_token: bool = False
-    """Whether it was made with a delegation token."""
+    """Whether the client authenticated with a delegation token."""
 
 
 class Mechanisms(Protocol):
-    """How one may log in at a listener."""
+    """The SASL mechanisms of a listener."""
 
     @property
     def mechanisms(self) -> tuple[str, ...]: ...
@@ -43,20 +42,20 @@ class Mechanisms(Protocol):
         ...
 
     def max_session_ms(self, mechanism: str) -> int:
-        """Returns how long a login is good for at most; 0 for ever."""
+        """Returns the maximum session lifetime; 0 means unlimited."""
         ...
 
 
 class SaslResponse(NamedTuple):
     token: bytes
     session: Session | None = None
-    """Set once the client has logged in."""
+    """Set once the client is authenticated."""
     lifetime_ms: int = 0
-    """What the client is told of the session's end; 0 if there is none."""
+    """The session lifetime for the response; 0 means unlimited."""
 
 
 class LoginFailedError(Exception):
-    """The client is not let in. `client_message` is what it may know; the exception's own text is for the log."""
+    """Authentication failed. `client_message` is sent to the client; the exception's own text is for the log."""
 
     def __init__(self, reason: str, client_message: str) -> None:
         super().__init__(reason)
@@ -71,7 +70,7 @@ class Login:
         wall_ms: Callable[[], int],
         before: Session | None = None,
     ) -> None:
-        """`before` is the session that is to be renewed."""
+        """`before` is the session to re-authenticate."""
         self._config = config
         self._monotonic = monotonic
         self._wall_ms = wall_ms
@@ -79,7 +78,7 @@ class Login:
         self._mechanism: str | None = None
         self._server: SaslServer | None = None
         self.takes_tokens = False
-        """Whether the next frame is a bare token and no request."""
+        """Whether the next frame is a raw token instead of a request."""
 
     @property
     def has_handshake(self) -> bool:
@@ -87,12 +86,12 @@ class Login:
 
     @property
     def refusal(self) -> str | None:
-        """Why the client was refused by an answer that it may have overlooked, as aiokafka does; None if it was not."""
+        """The reason for an earlier error response, which some clients (aiokafka) ignore; None if there was none."""
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
 
     def handshake(self, mechanism: str, version: int) -> ErrorCode:
-        """Takes the mechanism that the client has chosen."""
+        """Selects the client's mechanism."""
         if self._mechanism is not None:
             return ErrorCode.ILLEGAL_SASL_STATE
         if mechanism not in self._config.mechanisms:
@@ -104,7 +103,8 @@ class Login:
         return ErrorCode.NONE
 
     def authenticate(self, token: bytes) -> SaslResponse:
-        """Takes the client's next token. Raises LoginFailedError, or Undecided if the same is to be given again."""
+        """Processes the client's next token. Raises LoginFailedError, or AuthenticationPendingError to retry the token
+        later."""
         mechanism, server, before = self._mechanism, self._server, self.before
         assert mechanism is not None
         if server is None:

@@ -1,8 +1,7 @@
-"""The server's side of SASL: one exchange of each mechanism, without sockets or clocks.
+"""The server side of the SASL mechanisms, without sockets or clocks.
 
-`evaluate` is given what the client sent and returns the answer. Once `identity` is set the client has proved who it is.
-A refusal carries what the client may be told; what is wrong with a user or a password it may not. What takes time does
-so for unknown users as for known ones.
+`evaluate` takes the client's message and returns the server's. The client is authenticated once `identity` is set.
+Errors never reveal whether the user or the password was wrong, and unknown users take as long as known ones.
 
 Counterpart: PlainSaslServer, ScramSaslServer, OAuthBearerSaslServer, and their callback handlers.
 """
@@ -32,10 +31,11 @@ class CredentialsRejectedError(Exception):
 
 
 class AuthenticationPendingError(Exception):
-    """Whether the client is who it says cannot be told yet.
+    """The credentials cannot be checked yet.
 
-    It can be tried once more when `ready` is done. Where that is None it cannot be told at all: the client is not
-    refused, which would be the last word for many, but comes again over another connection."""
+    The attempt can be repeated once when `ready` is done. If `ready` is None, the connection is closed so that the
+    client reconnects; many clients would treat an authentication failure as fatal.
+    """
 
     def __init__(self, reason: str, ready: Awaitable[object] | None) -> None:
         super().__init__(reason)
@@ -43,7 +43,7 @@ class AuthenticationPendingError(Exception):
 
 
 class Identity(NamedTuple):
-    """Who has logged in. `expires_ms` is when the credential ends, by the wall clock."""
+    """An authenticated user. `expires_ms` is the credential's expiry, in wall-clock time."""
 
     name: str
     expires_ms: int | None = None
@@ -54,7 +54,8 @@ class SaslServer(Protocol):
     identity: Identity | None
 
     def evaluate(self, response: bytes) -> bytes:
-        """Returns the answer to what the client sent. Raises Refused, or Undecided if the same is to be given again."""
+        """Returns the server's next message. Raises CredentialsRejectedError, or AuthenticationPendingError to retry
+        later."""
         ...
 
 
@@ -90,20 +91,21 @@ class PlainServer:
 
 
 def as_java_reads(text: str) -> str:
-    """Returns a name or password as Java finds it in a property file in UTF-8, which it reads as ISO-8859-1.
+    """Returns a name or password as Java reads it from a UTF-8 properties file, which it decodes as ISO-8859-1.
 
-    Its clients do so on their side, and log in with that; others send what the file says. Who knows the one knows the
-    other. Users keep the name that they log in with, which is the one that ACLs of Kafka's have."""
+    Java clients authenticate with that form, and other clients with the original. Accepting both is safe, since each
+    follows from the other. The principal keeps the form that the client sent, as in ACLs from Kafka.
+    """
     return _bytes(text).decode("latin-1")
 
 
 def _digest(password: str) -> bytes:
-    # Digests are of one length, so that comparing them does not tell that of the password.
+    # Digests have a fixed length, so comparing them does not leak the password's length.
     return hmac.digest(b"", _bytes(password), "sha256")
 
 
 def _bytes(text: str) -> bytes:
-    # A variable of the environment may hold bytes that are no UTF-8.
+    # An environment variable may contain invalid UTF-8.
     return text.encode("utf-8", "surrogateescape")
 
 
@@ -111,9 +113,10 @@ def _bytes(text: str) -> bytes:
 
 
 class ScramSecret(NamedTuple):
-    """What the server knows of a user or of a delegation token.
+    """The stored credential of a user or a delegation token.
 
-    `identity` is None for one that does not exist: the exchange goes on, and fails at its end."""
+    `identity` is None for an unknown name: the exchange continues and fails at the end.
+    """
 
     identity: Identity | None
     salt: bytes
@@ -131,7 +134,7 @@ FindSecret = Callable[[ScramMechanism, str, bool], ScramSecret]
 
 class ScramServer:
     def __init__(self, mechanism: ScramMechanism, find: FindSecret, nonce: str) -> None:
-        """`nonce` is drawn anew for each exchange."""
+        """`nonce` must be random and new for each exchange."""
         self._mechanism = mechanism
         self._find = find
         self._nonce = nonce
@@ -164,7 +167,7 @@ class ScramServer:
         signed = scram.auth_message(first.bare, response, final.without_proof)
         is_right = scram.is_proof_of(self._mechanism, secret.stored_key, signed, final.proof)
         nonce = first.nonce + self._nonce
-        # librdkafka before 2.6.1 repeats its own part. Kafka 3 takes that, and Kafka 4 does not.
+        # librdkafka before 2.6.1 repeats its own nonce. Kafka 3 accepts that; Kafka 4 does not.
         if final.nonce not in (nonce, first.nonce + nonce):
             raise CredentialsRejectedError(f"user {first.name}: the nonce is not that of this exchange")
         if final.header != first.header:
@@ -180,7 +183,7 @@ class ScramServer:
 
 
 class InvalidTokenError(Exception):
-    """A bearer token is refused. `status` and `scope` are for the client (RFC 7628, 3.2.2)."""
+    """A bearer token is invalid. `status` and `scope` are sent to the client (RFC 7628, 3.2.2)."""
 
     def __init__(self, reason: str, status: str = "invalid_token", scope: str | None = None) -> None:
         super().__init__(reason)
@@ -190,7 +193,7 @@ class InvalidTokenError(Exception):
 
 class BearerServer:
     def __init__(self, validate: Callable[[str], Identity]) -> None:
-        """`validate` says whose the token is, or raises InvalidToken or Undecided."""
+        """`validate` returns a token's identity, or raises InvalidTokenError or AuthenticationPendingError."""
         self._validate = validate
         self.refused: CredentialsRejectedError | None = None
         self.identity: Identity | None = None
@@ -205,7 +208,7 @@ class BearerServer:
         try:
             identity = self._validate(message.token)
         except InvalidTokenError as error:
-            # The client reads why, answers with one byte, and is then refused.
+            # The client acknowledges the error with one byte, and authentication then fails.
             scope = "" if error.scope is None else f', "scope":"{error.scope}"'
             client_message = f'{{"status":"{error.status}"{scope}}}'
             self.refused = CredentialsRejectedError(f"the token is refused: {error}", client_message)

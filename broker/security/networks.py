@@ -1,4 +1,4 @@
-"""Networks as hosts of ACLs: `10.1.0.0/16` stands for all addresses that begin so.
+"""CIDR ranges, such as `10.1.0.0/16`, as the hosts of ACLs.
 
 Counterpart: CidrUtils.
 """
@@ -13,7 +13,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 @lru_cache(maxsize=1000)
 def parse_network(host: str) -> IPv4Network | IPv6Network:
-    """Raises ValueError. Zeros at the beginning of a number do not count, as in Java."""
+    """Raises ValueError. Leading zeros are ignored, as in Java."""
     address, _, length = host.partition("/")
     if not re.fullmatch(r"[0-9]{1,3}", length):
         raise ValueError(f"{length!r} is no number of bits")
@@ -23,7 +23,7 @@ def parse_network(host: str) -> IPv4Network | IPv6Network:
 
 
 class Networks:
-    """Those that ACLs name, with the number of ACLs."""
+    """The networks in ACLs, each with its number of ACLs."""
 
     __slots__ = ("_counts",)
 
@@ -34,7 +34,7 @@ class Networks:
         return Networks(self._counts)
 
     def count(self, host: str, change: int) -> None:
-        """Takes note of an ACL that has come or gone."""
+        """Counts an added or removed ACL."""
         if "/" in host:
             self._counts[host] += change
             if not self._counts[host]:
@@ -49,4 +49,4 @@ def _has(network: str, address: str) -> bool:
     try:
         return ip_address(address) in parse_network(network)
     except ValueError:
-        return False  # Apache Kafka passes over such an ACL, too.
+        return False  # Apache Kafka ignores such an ACL too.

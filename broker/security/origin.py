@@ -1,7 +1,7 @@
-"""Who sent a request.
+"""The identity of a request's sender, which the authorizer checks.
 
-An `Origin` goes with each request that the controller decides, from the listener where it came in to
-`ControllerRequests`: directly, in an envelope, or from the broker of the same process. The authorizer decides by it.
+An `Origin` accompanies each controller request from its listener to `ControllerRequests`: directly, in an envelope, or
+from the broker in the same process.
 """
 
 from __future__ import annotations
@@ -14,21 +14,20 @@ class Origin(NamedTuple):
     client_id: str | None
     principal: str
     client_host: str
-    """The address as text, without the slash that Kafka's messages put in front."""
+    """The address, without the leading slash of Kafka's messages."""
     listener_name: str
-    """Envelopes do not carry it: a forwarded request gets the listener where its envelope came in, as in Kafka. Empty
-    for what a node asks the controller in its own process."""
+    """A forwarded request gets the listener of its envelope, as in Kafka. Empty for a node's requests to the controller
+    in its own process."""
     api_key: int = -1
-    """What is asked for."""
     is_by_token: bool = False
-    """Whether the client has logged in with a delegation token. Envelopes carry it."""
+    """Whether the client authenticated with a delegation token. Envelopes carry this flag."""
 
     @property
     def is_own(self) -> bool:
-        """Whether this node itself asks, in its own process. No listener has an empty name."""
+        """Whether the request comes from this process. No listener has an empty name."""
         return not self.listener_name
 
     @property
     def client(self) -> tuple[str, str]:
-        """The name of the user and the client id, as quotas know them. No client id is the same as an empty one."""
+        """The user name and client id, for quotas. A null client id counts as empty."""
         return self.principal.partition(":")[2], self.client_id or ""

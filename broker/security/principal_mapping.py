@@ -2,8 +2,8 @@
 
     RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 
-The first rule whose pattern matches the whole name counts. Patterns and replacements are Java's; the few things that
-Python writes otherwise are translated. Counterpart: SslPrincipalMapper (KIP-371).
+The first rule whose pattern matches the whole name applies. Patterns and replacements use Java's syntax, which is
+translated to Python's. Counterpart: SslPrincipalMapper (KIP-371).
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ _RULE: Final = r"(DEFAULT)|RULE:((\\.|[^\\/])*)/((\\.|[^\\/])*)/([LU]?).*?|(.*?)
 _SPLITTER: Final = re.compile(rf"\s*({_RULE})\s*(,\s*|$)", re.ASCII)
 _PARSER: Final = re.compile(_RULE, re.ASCII)
 _REFERENCE: Final = re.compile(r"\\(.)|\$\{(\w+)\}|\$(\d+)", re.ASCII | re.DOTALL)
-"""What stands for something else in a replacement."""
+"""Escapes and group references in a replacement."""
 
 
 class MappingError(ValueError):
-    """The rules cannot be read, or none of them fits a name."""
+    """The rules are malformed, or none matches a name."""
 
 
 class _Rule(NamedTuple):
@@ -40,7 +40,7 @@ class PrincipalMapper:
         self._rules = [rule for rule in map(_parse_rules, texts) if rule is not None]
 
     def name_of(self, distinguished_name: str) -> str:
-        """Returns the user's name. Raises MappingError if no rule fits."""
+        """Returns the user name. Raises MappingError if no rule matches."""
         for rule in self._rules:
             if rule.pattern is None:
                 return distinguished_name
@@ -70,14 +70,12 @@ def _parse_rules(text: str) -> _Rule | None:
 
 
 def _translate_pattern(pattern: str) -> str:
-    """Returns a Java pattern as Python writes it. They differ in the names of groups."""
+    """Translates a Java pattern to Python, whose syntax for named groups differs."""
     return re.sub(r"\(\?<(?=[A-Za-z])", "(?P<", pattern)
 
 
 def _expand_replacement(replacement: str, match: re.Match[str], groups: int) -> str:
-    """Returns a replacement with what was matched in place of $1 or ${name}.
-
-    A number that no group has stays as it is written."""
+    """Expands $1 and ${name} in a replacement. A reference to a group number that does not exist is left unchanged."""
     filled: list[str] = []
     position = 0
     while position < len(replacement):

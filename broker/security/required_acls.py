@@ -1,8 +1,8 @@
-"""What an API needs of its sender: the words of the table of APIs (`broker.api.api`), and the check of whole requests.
+"""The ACLs that an API requires: the types for the table in `broker.api.api`, and the request-level check.
 
-`whole` is checked before anybody looks at the request, in this order; one refusal answers all of it. `each` names what
-the handler asks the authorizer about the topics, groups and so on inside, which have errors of their own. A test sees
-to it that it asks for nothing else.
+`whole` is checked in order before the handler runs, and one denial fails the whole request. `each` lists the handler's
+own checks of topics, groups and other items, which have their own errors. A test verifies that handlers check nothing
+else.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """
@@ -36,18 +36,18 @@ class RequiredAcl(NamedTuple):
     field: str = ""
     """The field of the request that names the resource. The cluster has no name in requests."""
     instead: Operation | None = None
-    """Whoever may do this needs nothing else."""
+    """An alternative operation that is also sufficient."""
 
 
 class RequiredAcls(NamedTuple):
     whole: tuple[RequiredAcl, ...] = ()
     each: tuple[RequiredAcl, ...] = ()
     is_left_to_controller: bool = False
-    """Whether the active controller decides, to which a broker hands the request on with who sent it."""
+    """Whether the broker forwards the request, with its principal, for the active controller to authorize."""
 
 
 NOTHING: Final = RequiredAcls()
-"""Anybody may ask."""
+"""No ACL is required."""
 LEFT_TO_CONTROLLER: Final = RequiredAcls(is_left_to_controller=True)
 
 
@@ -61,7 +61,7 @@ def of_cluster(operation: Operation, instead: Operation | None = None) -> Requir
 
 
 def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
-    """Returns the resource that decides about a configuration: the topic, the group, or else the cluster."""
+    """Returns the resource whose ACLs protect a configuration: the topic, the group, or else the cluster."""
     if config_type == ConfigType.TOPIC:
         return ResourceType.TOPIC, name
     return (ResourceType.GROUP, name) if config_type == ConfigType.GROUP else (ResourceType.CLUSTER, CLUSTER_NAME)

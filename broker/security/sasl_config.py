@@ -1,7 +1,7 @@
-"""What a SASL listener demands of logins, as its properties say: its mechanisms, and who is known by each.
+"""The SASL configuration of a listener: its mechanisms, and the source of credentials for each.
 
-A user's password for PLAIN stands in the JAAS configuration of the listener, SCRAM's users in the metadata, and who may
-sign tokens in `sasl.oauthbearer.*`. Callback handlers are names here, and no class is loaded by them.
+PLAIN passwords are in the listener's JAAS configuration, SCRAM users in the metadata, and token issuers in
+`sasl.oauthbearer.*`. Callback handlers are recognized by name; no class is loaded.
 
 Counterpart: SaslChannelBuilder, JaasContext.loadServerContext.
 """
@@ -36,7 +36,7 @@ _PASSWORDS: Final = "user_"
 
 
 class LoginContext(NamedTuple):
-    """What logins need of the node that they are made at."""
+    """The node's services that authentication uses."""
 
     clock: Clock
     random: Random
@@ -45,7 +45,7 @@ class LoginContext(NamedTuple):
 
 
 class SaslListenerConfig:
-    """See `broker.security.listener_security.Demands` and `broker.security.login.Mechanisms`."""
+    """Implements `SaslConfig` of `listener_security.py` and `Mechanisms` of `login.py`."""
 
     def __init__(
         self, listener_name: str, properties: Mapping[str, str], read: ReadFile, context: LoginContext
@@ -81,7 +81,7 @@ class SaslListenerConfig:
         if mechanism == "OAUTHBEARER":
             return self._bearer()
         if mechanism == "GSSAPI":
-            from broker.security.gssapi_server import gssapi_servers  # an extra, which few need
+            from broker.security.gssapi_server import gssapi_servers  # an optional dependency
 
             self._check_handler(mechanism)
             return gssapi_servers(self._sasl)

@@ -1,9 +1,9 @@
-"""Users in the words of Kafka's tools, as `format --add-scram` takes them:
+"""Parses the arguments of `format --add-scram`, in the syntax of Kafka's tools:
 
     SCRAM-SHA-256=[name=alice,password=secret]
     SCRAM-SHA-512=[name=alice,iterations=8192,salt=BASE64,saltedpassword=BASE64]
 
-Texts of errors never hold a password. Counterpart: ScramParser (KIP-900).
+Error messages never contain a password. Counterpart: ScramParser (KIP-900).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class ScramArgumentError(Exception):
 
 
 def credential_record(text: str, random_bytes: bytes) -> UserScramCredentialRecord:
-    """`drawn` is random, for a salt if none is given. Raises ScramArgumentError."""
+    """`random_bytes` supplies the salt if none is given. Raises ScramArgumentError."""
     name, equals, rest = text.strip().partition("=")
     mechanism = MECHANISMS.get(name)
     if mechanism is None or not equals:

@@ -1,7 +1,7 @@
-"""What a listener knows of those who log in by SCRAM: users from the metadata, and delegation tokens.
+"""Looks up SCRAM credentials: users from the metadata, and delegation tokens.
 
-Somebody who does not exist gets an answer as if he did, always the same one and on every node the same, so that nobody
-can learn names by asking. Counterpart: ScramServerCallbackHandler, DelegationTokenManager.
+To prevent user enumeration, an unknown name gets a decoy credential that is stable and the same on every node.
+Counterpart: ScramServerCallbackHandler, DelegationTokenManager.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from broker.security.tokens import TokenSecret, has_expired
 from protocol.sasl.scram import MIN_ITERATIONS, ScramMechanism, as_text, keys_of, salted_password
 
 TOKENS_MAX: Final = 1000
-"""Of how many tokens the keys are kept. Making them takes milliseconds."""
+"""The number of tokens whose keys are cached. Deriving them takes milliseconds."""
 
 
 class ScramSecrets:
@@ -27,7 +27,7 @@ class ScramSecrets:
         tokens: TokenSecret | None,
         pepper: bytes,
     ) -> None:
-        """`pepper` is random: what there is of users to make up others, as long as there are none."""
+        """`pepper` is random, and seeds the decoys while there are no users to derive them from."""
         self._image = image
         self._now_ms = now_ms
         self._tokens = tokens
@@ -44,7 +44,7 @@ class ScramSecrets:
     def _decoy_secret(self, mechanism: ScramMechanism, name: str) -> ScramSecret:
         scram = self._image().scram
         if self._first is None or self._first[0] is not scram:
-            # All nodes have this one, and it seldom changes.
+            # This credential is the same on all nodes and rarely changes.
             first = min(scram.credentials.items(), default=None, key=lambda entry: entry[0])
             self._first = scram, None if first is None else first[1]
         example = self._first[1]

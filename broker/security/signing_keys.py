@@ -1,9 +1,9 @@
-"""The public keys of whoever signs bearer tokens, from a JSON Web Key Set that is read again and again.
+"""The public keys of a token issuer, from a periodically refreshed JSON Web Key Set (JWKS).
 
-Reading happens beside the loop, first when the first token comes. A token that no known key has signed has the set read
-at once, and waits for it, for the issuer may have a new key; but not again for a while, so that tokens of strangers
-cannot make this node flood the issuer. Where reading fails, the keys that are known go on counting. Counterpart:
-RefreshingHttpsJwks, JwksFileVerificationKeyResolver.
+The set is loaded off the event loop when the first token arrives. A token with an unknown key triggers a refresh and
+waits for it, because the issuer may have rotated its keys. Such refreshes are rate-limited, so that untrusted clients
+cannot make this node flood the issuer. If a refresh fails, the known keys stay valid. Counterpart: RefreshingHttpsJwks,
+JwksFileVerificationKeyResolver.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ COOL_DOWN_S: Final = 10.0
 
 
 class RefreshPolicy(NamedTuple):
-    """How often the set is read, in seconds."""
+    """The refresh intervals, in seconds."""
 
     interval_s: float = 3600.0
     retry_s: float = 0.1
     retry_max_s: float = 10.0
     is_awaited: bool = False
-    """Whether no token is checked by keys that are older. That is for files, which are there at once."""
+    """Whether tokens wait for a due refresh instead of using stale keys. This suits files, which load quickly."""
 
 
 class SigningKeys:
@@ -57,12 +57,13 @@ class SigningKeys:
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
-        """Returns the reading that a token has to wait for; None if it can be checked."""
+        """Returns the refresh that a token must wait for; None if it can be checked now."""
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None
 
     def matching_keys(self, header: Mapping[str, Any]) -> list[SigningKey]:
-        """Returns the known keys that may have signed a token with that header. Old ones are read anew meanwhile."""
+        """Returns the known keys that may have signed a token with this header. Stale keys are refreshed in the
+        background."""
         if self._keys is None:
             return []
         if self._monotonic() >= self._next_s:
@@ -70,7 +71,7 @@ class SigningKeys:
         return matching_keys(self._keys, header)
 
     def look_again(self) -> asyncio.Future[None] | None:
-        """Returns what is done when the set has been read once more; None if that was done a moment ago."""
+        """Starts a refresh and returns its future; None if the last one was too recent."""
         if self._reading is None and self._monotonic() < (self._next_for_unknown_s if self.is_known else self._next_s):
             return None
         return self._refresh()

@@ -1,7 +1,7 @@
-"""What a listener of TLS speaks with, and how far that may change while it is open.
+"""The TLS state of a listener, and the rules for reloading it.
 
-A key store may be renewed, and may not become somebody else's: what clients know this node by has to stay, unless the
-configuration allows otherwise. Counterpart: SslFactory.
+A new key store must keep the certificate's distinguished name and alternative names, which clients verify, unless the
+configuration allows changes. Counterpart: SslFactory.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def load_tls_state(properties: Properties, read: ReadFile, now_ms: Now | None = 
 
 
 def check_renewal(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if a listener that is open cannot go on with the new terms."""
+    """Raises CredentialsError if an open listener cannot switch to the new state."""
     if old.stores.trusted is None and new.stores.trusted is not None:
         raise CredentialsError(f"{TRUSTSTORE}: the listener was opened without one, and gets none while it is open")
     before, after = old.certificate, new.certificate
@@ -64,7 +64,7 @@ def check_renewal(old: TlsState, new: TlsState) -> None:
 
 
 def check_inter_broker(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError unless brokers with the old and with the new terms accept each other."""
+    """Raises CredentialsError unless brokers with the old and the new state accept each other."""
     for client, server in ((old, new), (new, old)):
         nameless = client_context({**client.properties, IDENTIFICATION: ""}, client.stores)
         try:

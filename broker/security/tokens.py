@@ -1,7 +1,7 @@
-"""Delegation tokens: the secret that they are made of, and the way back from what a client shows to a token.
+"""Delegation tokens: derives their HMACs, and finds a token by its HMAC.
 
-A token's HMAC is its password. It follows from its id and the cluster's secret, so no record holds it. Counterpart:
-DelegationTokenManager, DelegationTokenCache (KIP-48, KIP-900).
+A token's HMAC is its password. It is computed from the token id and the cluster's secret, so no record contains it.
+Counterpart: DelegationTokenManager, DelegationTokenCache (KIP-48, KIP-900).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ class TokenSettings(NamedTuple):
     secret: TokenSecret
     max_lifetime_ms: int
     renewal_ms: int
-    """How long a token is good for until it must be renewed."""
+    """How long a token is valid without renewal."""
 
 
 class TokenSecret:
@@ -38,13 +38,13 @@ class TokenSecret:
         return hmac.digest(self._key, token_id.encode(), "sha512")
 
     def password_of(self, token_id: str) -> str:
-        """Returns what a client logs in with."""
+        """Returns the token's SCRAM password."""
         return b64encode(self.hmac_of(token_id)).decode()
 
     def find(self, tokens: Mapping[str, DelegationToken], shown: bytes) -> str | None:
         """Returns the id of the token with that HMAC; None if there is none."""
         if tokens is not self._known:
-            # A digest of the HMAC as key: how long a look-up takes says nothing of the HMACs that exist.
+            # The key is a digest of the HMAC, so that lookup times leak nothing about existing HMACs.
             kept = {token_id: key for key, token_id in self._by_hmac.items()}
             self._by_hmac = {kept.get(each) or self._index(self.hmac_of(each)): each for each in tokens}
             self._known = tokens

@@ -115,7 +115,7 @@ class HttpServer:
         for connection in list(self._connections):
             connection.abort()
 
-    # From connections.
+    # Callbacks from connections.
 
     def opened(self, connection: _HttpConnection) -> bool:
         if len(self._connections) >= CONNECTIONS_MAX:
@@ -157,7 +157,7 @@ class _HttpConnection(asyncio.Protocol):
         self._timer_s = 0.0
         self.idle_since_s = 0.0
 
-    # From the transport.
+    # Transport callbacks.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)

@@ -1,14 +1,14 @@
 """The server side of the node's connections.
 
-Everything that can grow has a limit: frames (`socket.request.max.bytes`), the memory of all requests
-(`queued.max.request.bytes`), waiting answers and unsent bytes of a connection (`barnabas.connection.*`), the number of
-connections (`max.connections*`) and how fast new ones come (`max.connection.creation.rate`), silence
-(`connections.max.idle.ms`) and slow senders (`limits.py`). At a limit the server stops reading, refuses or disconnects.
+Everything that can grow has a limit: frames (`socket.request.max.bytes`), request memory (`queued.max.request.bytes`),
+pending responses and unsent bytes per connection (`barnabas.connection.*`), the number and rate of connections
+(`max.connections*`, `max.connection.creation.rate`), idle time (`connections.max.idle.ms`) and slow senders
+(`limits.py`). At a limit the server stops reading, rejects or disconnects.
 
-Before a client has logged in, its frames go to the login and not to the dispatcher (`newcomers.py`). An open listener
-pays nothing for that.
+Until a client is authenticated, it may use only the SASL APIs and ApiVersions, within a time limit
+(`handshake_queue.py`). Plaintext listeners pay nothing for this.
 
-Fetched records go from file to socket with `sendfile`, past the process, as far as the page cache has them. `mincore`
-tells that, so nothing waits for the disk. The rest is read with `preadv(RWF_NOWAIT)` or, where the file system or
-Python lacks that, on a thread of the log directory.
+Fetched records in the page cache are sent with `sendfile`; `mincore` checks the cache first, so nothing waits for the
+disk. Other data is read with `preadv(RWF_NOWAIT)` or, if the file system or Python lacks that, on a thread of the log
+directory.
 """

@@ -1,8 +1,8 @@
-"""How many new connections a second a single address may open (KIP-612), as the metadata has it.
+"""The connection creation rate quota per IP address (KIP-612), from the metadata.
 
-A connection above the limit is accepted, answered by silence, and closed after the pause that the quota asks for: a
-client that is closed at once would come again at once. It is not counted. Counterpart: ConnectionQuotas, whose acceptor
-closes such sockets with a delay.
+A connection over the limit is accepted, ignored, and closed after the throttle time, because a client that is closed
+immediately would reconnect immediately. It is not counted. Counterpart: ConnectionQuotas, whose acceptor also delays
+the close.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from broker.security.quotas.rates import Rate, Windows
 
 KEY: Final = "connection_creation_rate"
 TRACKED_MAX: Final = 10_000
-"""How many addresses are remembered. Who was silent for longest is forgotten first."""
+"""The maximum number of tracked addresses. The least recently used is evicted."""
 
 
 class AddressQuota:
@@ -29,13 +29,13 @@ class AddressQuota:
         self._clock = clock
         self._default: float | None = None
         self._limits: dict[str, float] = {}
-        """The limits of single addresses, as `address_of` writes them."""
+        """The limits by address, in the format of `address_of`."""
         self._limits_of_names: dict[str, float] = {}
         self._hosts = HostAddresses(KEY, self._apply_names)
         self._limits_by_name: dict[str, float] = {}
-        """The limits of addresses that names of hosts stand for. What is set for an address itself comes first."""
+        """The limits of addresses resolved from host names. A limit on the address itself takes precedence."""
         self._rates: dict[str, Rate] = {}
-        """In the order of last use."""
+        """In LRU order."""
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         if delta.client_quotas_delta is None:
@@ -59,7 +59,7 @@ class AddressQuota:
             self._apply_names()
 
     def _change_host(self, host: str, limit: float | None) -> bool:
-        """Takes in the limit of a host. Returns whether it has a name, whose addresses have to be looked up."""
+        """Applies a host's limit. Returns whether the host is a name that must be resolved."""
         try:
             (address,) = addresses_of(host, only_literal=True)
         except (OSError, UnicodeError):
@@ -78,8 +78,7 @@ class AddressQuota:
                 self._limits_by_name.setdefault(address, self._limits_of_names[host])
 
     def throttle_ms(self, address: str) -> int:
-        """Counts a new connection, unless it is one too many. Returns for how long the next one is one too many, if
-        so."""
+        """Counts a new connection if it is within the limit. Otherwise returns the throttle time."""
         limit = self._limits.get(address, self._limits_by_name.get(address, self._default))
         if limit is None:
             return 0

@@ -1,10 +1,9 @@
-"""Connections that have yet to show who they are: handshakes take turns, and end in time.
+"""Schedules TLS handshakes, and times out connections that do not authenticate.
 
-A TLS handshake costs a millisecond of processor time. If a thousand clients came back at once, all others would wait
-for a second; so a turn of the loop does a few steps, and the rest waits for the next. Whoever is not done with its
-handshake within ten seconds is cut off, and again within ten of its login.
+A TLS handshake costs a millisecond of CPU time, so 1,000 reconnecting clients would stall all others for a second. Each
+loop iteration therefore runs only a few steps. A client has ten seconds for its TLS handshake and another ten for SASL.
 
-Counterpart: Kafka has no such limit but `connections.max.idle.ms`.
+Kafka has no such limit, apart from `connections.max.idle.ms`.
 """
 
 from __future__ import annotations
@@ -15,14 +14,14 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 TURN_S: Final = 0.005
-"""How long handshakes take the loop at a stretch."""
+"""The time for handshakes in one loop iteration."""
 AUTHENTICATION_TIMEOUT_S: Final = 10.0
 
 
 class PendingConnection(Protocol):
     @property
     def is_kept_waiting(self) -> bool:
-        """Whether this side is the one to act: it has no time yet, or too many connections are open."""
+        """Whether the server is delaying the connection, because it is busy or at its connection limit."""
         ...
 
     def reject(self, reason: str) -> None: ...
@@ -35,12 +34,13 @@ class HandshakeQueue:
         self._steps: deque[Callable[[], None]] = deque()
         self._is_scheduled = False
         self._since_s: dict[PendingConnection, float] = {}
-        """Since when each has had time. Who came first is first."""
+        """When each connection's timeout started, oldest first."""
 
     def step(self, step: Callable[[], None], *, has_begun: bool = False) -> None:
-        """Does a step of a handshake when its turn comes.
+        """Queues a handshake step.
 
-        Those that have begun go first: were they given up for the wait, their work would have been for nothing."""
+        Handshakes in progress go first, because their work would be wasted if they timed out.
+        """
         if has_begun:
             self._steps.appendleft(step)
         else:
@@ -64,7 +64,7 @@ class HandshakeQueue:
             self._schedule()
 
     def begin(self, connection: PendingConnection, now_s: float) -> None:
-        """Gives a connection the time for what comes next: its handshake, or its login."""
+        """Starts the timeout of a connection's next phase: the TLS handshake or SASL."""
         self._since_s.pop(connection, None)
         self._since_s[connection] = now_s
 
@@ -72,7 +72,7 @@ class HandshakeQueue:
         self._since_s.pop(connection, None)
 
     def tick(self, now_s: float) -> None:
-        """Cuts off those that took too long."""
+        """Rejects the connections that have timed out."""
         while self._since_s:
             connection, since_s = next(iter(self._since_s.items()))
             if now_s - since_s < AUTHENTICATION_TIMEOUT_S:

@@ -1,11 +1,11 @@
-"""What connections of a node share: memory for their requests, and the time they may stay silent.
+"""Limits shared by all connections: request memory and idle time.
 
-`RequestMemory` is Kafka's `queued.max.request.bytes`: the sum of what partly received and waiting requests hold; who
-passes it stops reading until there is room. `IdleWheel` finds connections that were silent for
-`connections.max.idle.ms`, and senders that trickle, without a timer a connection.
+`RequestMemory` implements `queued.max.request.bytes` for partly received and pending requests; over the limit, a
+connection stops reading until memory is free. `IdleWheel` finds connections idle for `connections.max.idle.ms`, and
+slow senders, without a timer per connection.
 
-Counterpart: MemoryPool, Selector.IdleExpiryManager. Kafka's request memory is unlimited by default and its idle timeout
-does not see a peer that sends a byte now and then; both have a finite limit here.
+Counterpart: MemoryPool, Selector.IdleExpiryManager. Kafka's request memory is unlimited by default, and its idle
+timeout misses a peer that sends an occasional byte; both are bounded here.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Protocol
 
 SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 4096
-"""The least rate at which a frame must come, once it has taken longer than the grace."""
+"""The minimum rate at which a frame must arrive after the grace period."""
 
 
 class MemoryWaiter(Protocol):
@@ -23,10 +23,11 @@ class MemoryWaiter(Protocol):
 
 
 class RequestMemory:
-    """The memory that requests take, of all connections together.
+    """The request memory of all connections.
 
-    The first connection that has to wait may always go on, else requests half received could block each other for good.
-    So the true bound is the limit and one request."""
+    The first waiting connection may always continue, because half-received requests could otherwise deadlock. So the
+    real bound is the limit plus one request.
+    """
 
     def __init__(self, limit_bytes: int) -> None:
         self.limit_bytes = limit_bytes
@@ -39,7 +40,7 @@ class RequestMemory:
         return self.used_bytes > self.limit_bytes
 
     def must_wait(self, waiter: MemoryWaiter) -> bool:
-        """Tells whether `waiter` has to stop reading. Its `memory_available` is called when it may go on."""
+        """Whether `waiter` must stop reading. Its `memory_available` is called when it may resume."""
         if self.used_bytes <= self.limit_bytes or waiter is self._favoured:
             return False
         if self._favoured is None:
@@ -56,8 +57,8 @@ class RequestMemory:
                 waiter.memory_available()
 
     def request_finished(self, waiter: MemoryWaiter) -> None:
-        """Says that `waiter` holds no request any more, nor a part of one. If it was the one that may always go on, the
-        next in line is that now."""
+        """Records that `waiter` holds no request bytes. If it was exempt from waiting, the next waiter becomes
+        exempt."""
         if waiter is not self._favoured:
             return
         self._favoured = self._waiters.popleft() if self._waiters else None
@@ -65,20 +66,20 @@ class RequestMemory:
             self._favoured.memory_available()
 
     def stop_waiting(self, waiter: MemoryWaiter) -> None:
-        """Says that the connection of `waiter` is gone. What it still holds counts until `change` says otherwise."""
+        """Removes the waiter of a closed connection. Its memory counts until `change` releases it."""
         if waiter in self._waiters:
             self._waiters.remove(waiter)
 
 
 class WatchedConnection(Protocol):
-    """What the wheel needs of a connection; times are those of the wheel."""
+    """The part of a connection that the wheel uses. Times are the wheel's."""
 
     last_active_s: float
     receiving_since_s: float
 
     @property
     def is_waiting_for_peer(self) -> bool:
-        """Whether the peer is the one to act: no request is under way, or it does not read an answer."""
+        """Whether the peer must act next: no request is in progress, or it is not reading a response."""
         ...
 
     @property
@@ -88,21 +89,22 @@ class WatchedConnection(Protocol):
 
 
 class IdleWheel:
-    """Closes connections that were idle for too long.
+    """A timer wheel that closes idle connections.
 
-    Each connection is in the bucket of the second in which it might have been. When that comes, the connection is
-    closed, or moved to the bucket of its true deadline. So a tick costs what is due, not what is open."""
+    Each connection is in the bucket of its earliest possible deadline. At that second it is closed, or moved to the
+    bucket of its real deadline. So a tick visits only the connections that are due.
+    """
 
     def __init__(self, max_idle_s: float | None, now_s: float) -> None:
-        """With None for `max_idle_s`, connections may be idle for ever."""
+        """`max_idle_s=None` disables the idle timeout."""
         self._max_idle_s = max_idle_s
         self._buckets: dict[int, dict[WatchedConnection, None]] = {}
         self._bucket_of: dict[WatchedConnection, int] = {}
-        """The bucket of each connection; empty where connections may be idle for ever."""
+        """The bucket of each connection; empty without an idle timeout."""
         self._receiving: dict[WatchedConnection, None] = {}
         self._next_bucket = int(now_s)
         self.now_s = now_s
-        """The time of the last tick: precise enough for what the wheel decides, and free to read."""
+        """The time of the last tick: precise enough for the wheel, and cheaper than reading the clock."""
         self.idle_closed = 0
         self.slow_closed = 0
 

@@ -1,12 +1,11 @@
-"""How many connections a node serves, of whom, and how many new ones a second.
+"""Limits on the number of connections and on their creation rate.
 
-At `max.connections`, the node's or a listener's, new connections wait until a place is free; above
-`max.connections.per.ip` they are refused. One too many in a second waits for its turn
-(`max.connection.creation.rate`). What clients use up does not hold brokers up: where brokers have a listener of their
-own, it has only its own limits, and the node's other listeners make room for it.
+At the node's or a listener's `max.connections`, new connections wait; above `max.connections.per.ip` they are rejected.
+Above `max.connection.creation.rate` they are delayed. Clients cannot lock out brokers: a dedicated inter-broker
+listener has only its own limits, and connections on other listeners are closed to make room for it.
 
-Counterpart: ConnectionQuotas, whose acceptors wait while connections queue up in the kernel. Here they are accepted,
-and wait by name: who leaves meanwhile is noticed, and no listener waits for another.
+Counterpart: ConnectionQuotas, whose acceptors block while connections queue in the kernel. Here they are accepted and
+queued, so that disconnects are noticed and no listener blocks another.
 """
 
 from __future__ import annotations
@@ -18,34 +17,34 @@ from types import MappingProxyType
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 TURN_WAIT_MAX_S: Final = 30.0
-"""How long a connection may wait for its turn: as long as clients wait for an answer (`request.timeout.ms`)."""
+"""The longest delay of a connection: the clients' default `request.timeout.ms`."""
 WAITING_MAX: Final = 4096
 NO_LIMIT: Final = -1
 
 
 class ListenerLimits(NamedTuple):
-    """The limits of one listener; -1 stands for no limit of its own."""
+    """The limits of one listener; -1 means no limit of its own."""
 
     max_connections: int = NO_LIMIT
     max_creation_rate: int = NO_LIMIT
 
 
 class ConnectionLimits(NamedTuple):
-    """The limits of a node. They are inclusive; -1 stands for none."""
+    """The inclusive limits of a node; -1 means unlimited."""
 
     max_connections: int = NO_LIMIT
     max_per_ip: int = NO_LIMIT
     per_ip_overrides: Mapping[str, int] = MappingProxyType({})
-    """The limits of single hosts, by address, as `address_of` writes it."""
+    """The limits by address, in the format of `address_of`."""
     max_creation_rate: int = NO_LIMIT
     of_listeners: Mapping[str, ListenerLimits] = MappingProxyType({})
     protected_listener: str | None = None
-    """The listener that only brokers use, where clients have others. The node's own limits do not hold it up."""
+    """The inter-broker listener, if clients have others. It is exempt from the node-wide limits."""
     max_waiting: int = WAITING_MAX
 
 
 class QuotaConnection(Protocol):
-    """What the quota needs of a connection."""
+    """The part of a connection that the quota uses."""
 
     listener_name: str
     client_host: str
@@ -59,16 +58,16 @@ class ConnectionQuota(Generic[G]):
     def __init__(self, limits: ConnectionLimits) -> None:
         self.limits = limits
         self.is_open = True
-        """Whether new connections get places. While it is false, all of them wait."""
+        """Whether new connections are admitted. If not, they all wait."""
         self.count = 0
-        """How many connections have a place."""
+        """The number of admitted connections."""
         self.refused = 0
         self._by_ip: Counter[str] = Counter()
-        """How many connections each host has, those that wait included."""
+        """The connections per host, including waiting ones."""
         self._by_listener: Counter[str] = Counter()
         self._paces: dict[str, RateLimiter] = {}
         self._waiting: dict[str, dict[G, int]] = {}
-        """The connections that wait, by listener, each with the number of its arrival."""
+        """The waiting connections by listener, each with its arrival number."""
         self._arrivals = 0
 
     @property
@@ -76,7 +75,7 @@ class ConnectionQuota(Generic[G]):
         return sum(map(len, self._waiting.values()))
 
     def refusal(self, host: str) -> str | None:
-        """Returns why a connection from this host is refused; None if it may come in, or wait."""
+        """Returns why a connection from this host is rejected; None if it may be admitted or wait."""
         limit = self.limits.per_ip_overrides.get(host, self.limits.max_per_ip)
         if self._by_ip[host] >= limit >= 0:
             self.refused += 1
@@ -87,11 +86,11 @@ class ConnectionQuota(Generic[G]):
         return None
 
     def arrive(self, connection: G) -> None:
-        """Counts a new connection. `leave` has to follow in the end."""
+        """Counts a new connection. The caller must eventually call `leave`."""
         self._by_ip[connection.client_host] += 1
 
     def enter(self, connection: G) -> bool:
-        """Gives a connection a place, and tells whether there was one. If not, it waits until `admitted` names it."""
+        """Admits a connection and returns True, or queues it until `admitted` yields it."""
         if self._has_capacity(connection.listener_name):
             self._admit(connection)
         else:
@@ -112,7 +111,7 @@ class ConnectionQuota(Generic[G]):
             self._waiting.get(connection.listener_name, {}).pop(connection, None)
 
     def admitted(self) -> Iterator[G]:
-        """Yields the connections that have waited and now have a place, in the order in which they came."""
+        """Admits and yields waiting connections, in arrival order."""
         while True:
             first = [
                 (number, connection)
@@ -128,10 +127,10 @@ class ConnectionQuota(Generic[G]):
             yield connection
 
     def delay_s(self, listener_name: str, now_s: float) -> float:
-        """Returns how long a new connection has to wait for its turn.
+        """Returns a new connection's delay under the rate limit.
 
-        That is infinite if it would be so long that no client waits. The connection then takes no turn from later
-        ones."""
+        It is infinite if no client would wait that long; the connection then does not delay later ones.
+        """
         rates = {listener_name: self.limits.of_listeners.get(listener_name, _UNLIMITED).max_creation_rate}
         if listener_name != self.limits.protected_listener:
             rates[""] = self.limits.max_creation_rate
@@ -144,7 +143,7 @@ class ConnectionQuota(Generic[G]):
 
     @property
     def excess(self) -> int:
-        """How many connections are one too many, because brokers came or because the limit has become lower."""
+        """The number of connections over the limit, after brokers connected or the limit was lowered."""
         limit = self.limits.max_connections
         return max(self.count - limit, 0) if limit >= 0 else 0
 
@@ -162,14 +161,14 @@ class ConnectionQuota(Generic[G]):
 
 
 class RateLimiter:
-    """Gives out turns at a rate: first as many at once as there are in a second, then one after the other."""
+    """Allows a burst of one second's worth, then spaces events evenly."""
 
     def __init__(self) -> None:
         self._next_s = 0.0
 
     def delay_s(self, rate: int, now_s: float) -> float:
-        """Takes the next turn, and returns how long it is until then. A rate of 0 gives one turn a second, as Kafka's
-        longest delay does."""
+        """Reserves the next slot and returns its delay. A rate of 0 allows one per second, like Kafka's longest
+        delay."""
         rate = max(rate, 1)
         turn_s = max(self._next_s, now_s - 1.0 + 1.0 / rate)
         if turn_s - now_s > TURN_WAIT_MAX_S:

@@ -1,13 +1,11 @@
-"""Bytes of one connection become frames, with as few copies and as little memory as the peer's bytes justify.
+"""Splits a connection's bytes into frames, with minimal copying and memory.
 
-A frame is a big-endian int32 size, then so many bytes. Reads go into a scratch buffer shared by all connections of
-the process (filled and emptied within one callback, never kept); frames that lie in it whole are copied out, since
-their views live on. A frame that is larger, or that came in part, gets a buffer of its own, and the rest of it is
-received right there. That buffer grows with what has arrived, so a peer that announces 100 MB and sends nothing costs
-nothing.
+A frame is a big-endian int32 size followed by that many bytes. Reads go into a scratch buffer that all connections
+share and that is valid for one callback only, so complete frames are copied out. A larger or partial frame gets its own
+buffer, which receives the rest directly. That buffer grows as data arrives, so a peer that announces 100 MB and sends
+nothing costs nothing.
 
-Counterpart: NetworkReceive. An announced size that is negative or over the limit is a DecodeError, after the frames
-before it have been handed out.
+A negative or excessive size is a DecodeError, reported after the preceding frames. Counterpart: NetworkReceive.
 """
 
 from __future__ import annotations
@@ -29,8 +27,7 @@ _HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
-    """Returns what the peer speaks if its first bytes are no size: a client took this port for another, or this node
-    took a server for another."""
+    """Recognizes another protocol in the first bytes, which means that one side has the wrong port."""
     first = _SIZE.pack(size)
     if first.startswith(_TLS_HANDSHAKE):
         return "it asks for TLS, which this listener does not speak"
@@ -48,17 +45,17 @@ class Receiver:
         self._scratch = scratch
         self._max_bytes = max_bytes
         self._rest = b""
-        """The first bytes of a size that has not come whole."""
+        """An incomplete size prefix."""
         self._frame: bytearray | None = None
         self._filled = 0
         self._size = 0
         self.failure: DecodeError | None = None
         self.has_partial = False
-        """Whether a part of a frame, or of its size, has come."""
+        """Whether a frame or its size prefix is incomplete."""
 
     @property
     def partial_bytes(self) -> int:
-        """How many bytes have come of the frame in progress."""
+        """The received bytes of the incomplete frame."""
         return self._filled if self._frame is not None else len(self._rest)
 
     @property
@@ -66,14 +63,15 @@ class Receiver:
         return 0 if self._frame is None else len(self._frame)
 
     def limit(self, max_bytes: int) -> None:
-        """Sets how large the frames may be that begin from now on."""
+        """Sets the maximum size of subsequent frames."""
         self._max_bytes = max_bytes
 
     def buffer(self, *, sparing: bool = False) -> memoryview:
-        """Returns where the next bytes go.
+        """Returns the buffer for the next read.
 
-        `received` must follow before any other receiver of this scratch is used. With `sparing` the buffer is small,
-        because what comes in may have to be kept and there is no memory for it."""
+        `received` must be called before another receiver uses the scratch buffer. With `sparing` the buffer is small,
+        because request memory is exhausted and the data may have to be kept.
+        """
         frame = self._frame
         if frame is not None:
             if self._filled == len(frame):
@@ -87,17 +85,18 @@ class Receiver:
         return self._scratch[:SPARING_BYTES] if sparing else self._scratch
 
     def only_frame(self, count: int) -> memoryview | None:
-        """Returns a view of the frame if what came is one frame and nothing else, as nearly always. The next bytes that
-        come to any connection overwrite it.
+        """Returns a view of the frame if exactly one arrived, which is the common case. The next read on any connection
+        overwrites it.
 
-        If it returns None, `received` has to be called. It must not be called while there is a part of a frame."""
+        If the result is None, call `received`. Do not call this method while a frame is incomplete.
+        """
         scratch = self._scratch
         if count < 4 or count > self._max_bytes or _SIZE.unpack_from(scratch)[0] != count - 4:
             return None
         return scratch[4:count]
 
     def received(self, count: int) -> list[bytes | bytearray]:
-        """Takes `count` bytes that were put into `buffer()`; returns the frames now whole, without their size."""
+        """Consumes `count` bytes of `buffer()`, and returns the complete frames without their size prefixes."""
         frame = self._frame
         if frame is None:
             end = count + len(self._rest)
@@ -136,7 +135,7 @@ class Receiver:
         self._size = size
         self._filled = len(first)
         enough = max(SPARING_BYTES, len(first))
-        # A peer that has sent a fourth of the frame gets a buffer for all of it, which saves the copies of growing.
+        # Once a quarter of the frame has arrived, allocate all of it to avoid copies from growing.
         frame = bytearray(size if size <= FORESEEN * enough else enough)
         frame[: self._filled] = first
         self._frame = frame

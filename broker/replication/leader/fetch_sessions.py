@@ -353,7 +353,7 @@ class FetchSessions:
         self._random = random
         self._slots_max = slots_max
         self._sessions: dict[int, FetchSession] = {}
-        """In the order of last use."""
+        """In LRU order."""
         self.evictions = 0
 
     def __len__(self) -> int:

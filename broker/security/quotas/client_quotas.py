@@ -1,12 +1,11 @@
-"""Client quotas: what each client has used lately, and for how long it has to pause (KIP-13, KIP-124, KIP-599).
+"""Client quotas: each client's recent usage and its throttle time (KIP-13, KIP-124, KIP-599).
 
-There is one quota for bytes produced, one for bytes fetched, one for the time that requests take, and one for changes
-to the cluster's topics. Each counts for itself, and only while a limit is set for anybody; then it counts all clients,
-so that the metrics show who uses what. Names of clients are chosen by strangers: only so many are remembered, and who
-was idle for longest is forgotten first.
+There are separate quotas for produced bytes, fetched bytes, request time and controller mutations. A quota is tracked
+only while it has at least one limit; it then tracks all clients, so that the metrics show their usage. Untrusted
+clients choose their own ids, so the number of entries is limited and the least recently used is evicted.
 
-Pure but for the clock. Counterpart: ClientQuotaManager,
-ClientRequestQuotaManager, ControllerMutationQuotaManager, ClientQuotaMetadataManager.
+Pure except for the clock. Counterpart: ClientQuotaManager, ClientRequestQuotaManager, ControllerMutationQuotaManager,
+ClientQuotaMetadataManager.
 """
 
 from __future__ import annotations
@@ -22,14 +21,14 @@ from broker.security.quotas.rates import Average, Rate, TokenBucket, Windows
 from protocol.errors import ApiError, ErrorCode
 
 TRACKED_MAX: Final = 10_000
-"""How many clients each quota remembers."""
+"""The maximum number of clients that each quota tracks."""
 IDLE_MS: Final = 3_600_000
-"""For how long it remembers one that does nothing."""
+"""An idle client is evicted after this time."""
 UNTHROTTLED: Final = 0
 
 
 class Usage:
-    """What one client, or several that share a quota, have used."""
+    """The usage of one client, or of several that share a quota."""
 
     __slots__ = ("bucket", "limit", "rate", "throttled", "used_ms")
 
@@ -38,12 +37,12 @@ class Usage:
         self.bucket: TokenBucket | None = None
         self.limit: float | None = None
         self.throttled: Average | None = None
-        """The pauses that it had to make, if there were any."""
+        """The throttle times, if there were any."""
         self.used_ms = 0
 
 
 class Quota:
-    """One quota, with the usage of everybody."""
+    """One type of quota, with the usage of all clients."""
 
     def __init__(self, key: str, clock: Clock, windows: Windows, *, throttle_max_ms: float = math.inf) -> None:
         """`key` is the quota's name in the metadata."""
@@ -52,12 +51,12 @@ class Quota:
         self._throttle_max_ms = throttle_max_ms
         self._limits = Limits(key)
         self._usages: dict[QuotaKey, Usage] = {}
-        """In the order of last use."""
+        """In LRU order."""
         self.is_active = False
-        """Whether a limit is set for anybody."""
+        """Whether any limit is set."""
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
-        """Takes in what is set for an entity now."""
+        """Applies an entity's current quotas."""
         self._limits.change(entity, quotas)
         self.is_active = bool(self._limits)
         if not self.is_active:
@@ -82,7 +81,7 @@ class Quota:
         return usage
 
     def record(self, user: str, client_id: str, value: float) -> int:
-        """Counts what a client has used, and returns for how many milliseconds it has to pause."""
+        """Records usage and returns the throttle time in ms."""
         if not self.is_active:
             return UNTHROTTLED
         now_ms = self.now_ms
@@ -93,13 +92,13 @@ class Quota:
         return int(min(usage.rate.throttle_ms(usage.limit, now_ms), self._throttle_max_ms))
 
     def add(self, user: str, client_id: str, value: float) -> None:
-        """Counts what a client has used. It pauses with its next request, if it has to."""
+        """Records usage. Any throttling applies to the client's next request."""
         if self.is_active:
             now_ms = self.now_ms
             self.usage(user, client_id, now_ms).rate.record(value, now_ms)
 
     def most_at_once(self, user: str, client_id: str) -> float:
-        """Returns how much a client may use at once that has used nothing lately. After more it always has to pause."""
+        """Returns the largest amount that an idle client can use at once without being throttled."""
         if not self.is_active:
             return math.inf
         limit = self.usage(user, client_id, self.now_ms).limit
@@ -107,7 +106,7 @@ class Quota:
         return math.inf if limit is None else limit * (samples - 1) * length_ms // 1000
 
     def throttled(self, user: str, client_id: str, throttle_ms: int) -> None:
-        """Counts a pause that a client has to make because of this quota."""
+        """Records a throttle time caused by this quota."""
         if self.is_active:
             now_ms = self.now_ms
             usage = self.usage(user, client_id, now_ms)
@@ -116,7 +115,7 @@ class Quota:
             usage.throttled.record(throttle_ms, now_ms)
 
     def usages(self) -> Iterator[tuple[QuotaKey, Usage]]:
-        """Yields who has used the quota lately, and how much of it."""
+        """Yields the recent clients and their usage."""
         self._forget_idle(self.now_ms)
         yield from list(self._usages.items())
 
@@ -130,17 +129,18 @@ class Quota:
 
 
 class Charge(Protocol):
-    """What a request of a client is charged for changes to topics."""
+    """Charges one request to the controller mutation quota."""
 
     def take(self, partitions: int) -> None:
-        """Charges so many partitions that are created or deleted.
+        """Charges for created or deleted partitions.
 
-        Raises THROTTLING_QUOTA_EXCEEDED if the quota is used up, and the client would understand."""
+        Raises THROTTLING_QUOTA_EXCEEDED if the quota is exhausted and the client supports that error.
+        """
         ...
 
     @property
     def throttle_ms(self) -> int:
-        """For how long the client has to pause from now on."""
+        """The remaining throttle time."""
         ...
 
 
@@ -155,11 +155,11 @@ NO_CHARGE: Final[Charge] = _NoCharge()
 
 
 class MutationQuota(Quota):
-    """The quota of changes to the cluster's topics. What is not used can be saved up."""
+    """The controller mutation quota, a token bucket (KIP-599)."""
 
     def charge(self, user: str, client_id: str, *, is_strict: bool) -> Charge:
-        """Returns what is to be charged to one request. With `is_strict` it is refused once the quota is used up; else
-        its client has to pause."""
+        """Returns the charge for one request. Once the quota is exhausted, the request is rejected with `is_strict`,
+        and otherwise throttled."""
         return _MutationCharge(self, user, client_id, is_strict=is_strict) if self.is_active else NO_CHARGE
 
     def tokens_of(self, usage: Usage, now_ms: int) -> TokenBucket:

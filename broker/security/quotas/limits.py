@@ -1,10 +1,10 @@
-"""Which quota holds for whom: the most specific one that fits, in Kafka's order.
+"""Selects a client's quota: the most specific match, in Kafka's order of precedence.
 
     user and client id > user and any client id > user > any user and client id > any user and any client id
     > any user > client id > any client id
 
-A quota that names a client id, or any, holds for each client id by itself; one of a user alone for all clients of the
-user together. Counterpart: ClientQuotaManager.DefaultQuotaCallback.
+A quota that names a client id, or any, applies to each client id separately; a user-only quota is shared by all clients
+of the user. Counterpart: ClientQuotaManager.DefaultQuotaCallback.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
 
 
 class QuotaKey(NamedTuple):
-    """Who uses a quota together. An empty field stands for everybody."""
+    """Identifies the clients that share a quota. An empty field matches all."""
 
     user: str
     client_id: str
 
 
 _ABSENT: Final = ""
-"""No entity has an empty name: this stands for one that has no such part."""
+"""Marks a missing part of an entity; real names are never empty."""
 
 _Key = tuple[str | None, str | None]
 """User and client id. None stands for the default, `_ABSENT` for no such part."""
@@ -37,12 +37,12 @@ class Limits:
         self._key = key
         self._limits: dict[_Key, float] = {}
         self._levels: Counter[tuple[bool, bool]] = Counter()
-        """How many limits there are by user, by client id, and by both."""
+        """The number of limits by user, by client id, and by both."""
         self._others_by_user, self._others_by_client_id = False, True
-        """Where nothing holds for a client, it counts for itself as those do for whom something does."""
+        """Clients without a limit are tracked at the same granularity as clients with one."""
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
-        """Takes in what is set for an entity now."""
+        """Applies an entity's current quotas."""
         names = dict(entity)
         if IP in names:
             return
@@ -59,7 +59,7 @@ class Limits:
         return bool(self._limits)
 
     def of(self, user: str, client_id: str) -> tuple[QuotaKey, float | None]:
-        """Returns with whom a client shares its quota, and the limit, if there is one."""
+        """Returns the key of a client's quota, and its limit, if any."""
         limits = self._limits
         for name in (user, None):
             if client_id:

@@ -1,6 +1,6 @@
-"""All quotas that a node holds its clients to, as the metadata has them.
+"""All client quotas of a node.
 
-As a publisher it hears of changes. Counterpart: QuotaFactory.QuotaManagers, ClientQuotaMetadataManager.
+It receives changes as a metadata publisher. Counterpart: QuotaFactory.QuotaManagers, ClientQuotaMetadataManager.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ class NodeQuotas:
         self.request = Quota("request_percentage", clock, windows, throttle_max_ms=windows.length_ms)
         self.mutations = MutationQuota("controller_mutation_rate", clock, of_controller)
         self.exempt = Rate(windows)
-        """The time that requests take which are no client's, in percent."""
+        """The time of exempt requests, in percent."""
         self.is_active = False
-        """Whether anybody is held to a quota."""
+        """Whether any quota is set."""
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         if delta.client_quotas_delta is None:

@@ -1,9 +1,10 @@
-"""The arithmetic of quotas, in whole milliseconds: how much a client has used, and how long it has to pause for it.
+"""Quota arithmetic in whole milliseconds: usage rates and throttle times.
 
-A client gets its quota on average if its requests are small beside it. A consumer whose fetches are worth a second each
-stays a tenth below, and one whose first batch is worth more than all windows never gets it, as in Apache Kafka.
+A client gets its quota on average if its requests are small compared with it. As in Apache Kafka, a consumer whose
+fetches each use a second of quota stays 10 % below it, and one whose first batch exceeds the quota of all windows never
+receives that batch.
 
-Pure: every call is told the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
+Pure: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Final, NamedTuple
 from broker.environment.samples import WindowedSum
 
 THROTTLE_MAX_MS: Final = 2**31 - 1
-"""The longest pause that an answer can tell of."""
+"""The largest throttle time that fits in a response."""
 _SECOND_MS: Final = 1000
 
 
@@ -26,10 +27,10 @@ class Windows(NamedTuple):
 
 
 class Rate(WindowedSum):
-    """How much a second was used in the last windows.
+    """The usage per second over the recent windows.
 
-    All windows but the last count as over, however short the time has been, so that a client which begins may use at
-    once what it may use in that time."""
+    All windows but the last count as fully elapsed, so a new client may use their allowance in one burst.
+    """
 
     __slots__ = ("_windows",)
 
@@ -42,7 +43,7 @@ class Rate(WindowedSum):
         return self.total / self._time_ms(now_ms) * _SECOND_MS
 
     def throttle_ms(self, limit: float, now_ms: int) -> int:
-        """Returns how long nothing may be used until the rate is down to the limit; 0 if it is not above it."""
+        """Returns the time until the rate falls to the limit; 0 if it is within the limit."""
         excess = self.of(now_ms) - limit
         if not excess > 0:
             return 0
@@ -58,9 +59,10 @@ class Rate(WindowedSum):
 
 
 class TokenBucket:
-    """What is left of a quota that can be saved up for as long as all windows last.
+    """The remaining quota, which accumulates for up to the length of all windows.
 
-    It may be overdrawn by one use; then there is nothing to be had until the debt is paid."""
+    One use may overdraw it; nothing more is granted until the balance recovers.
+    """
 
     __slots__ = ("_changed_ms", "_tokens", "_windows")
 
@@ -80,13 +82,13 @@ class TokenBucket:
         self._tokens = self.tokens(limit, now_ms) - count
 
     def throttle_ms(self, limit: float, now_ms: int) -> int:
-        """Returns how long it takes until there is no debt any more."""
+        """Returns the time until the balance is no longer negative."""
         tokens = self.tokens(limit, now_ms)
         return min(_round(-tokens / limit * _SECOND_MS), THROTTLE_MAX_MS) if tokens < 0 else 0
 
 
 class Average(WindowedSum):
-    """The average of what was recorded in the last minute."""
+    """The average over the last minute."""
 
     __slots__ = ("_counts",)
 
