@@ -1,20 +1,19 @@
-"""The command `barnabas`, and its commands about a node.
+"""Runs a node as a process.
 
-`serve` loads the configuration, formats new directories if it knows enough for that, starts the node and prints one
-line when the node is ready. Tools around Apache Kafka's image wait for phrases in that line.
+`serve` loads the configuration, formats new directories if it safely can, starts the node and prints one line when it
+is ready. Tools for Apache Kafka's image wait for phrases in that line.
 
-SIGTERM, SIGINT and SIGHUP stop the node cleanly. Service managers often send several signals at once, so signals within
-a second count as one; a later one ends the process at once (`stop_signals.py`). A thread of its own writes the log
-(`broker/environment/output.py`), so a log that nobody reads does not stop the broker.
+SIGTERM, SIGINT and SIGHUP stop the node cleanly. Service managers often send several signals, so signals within a
+second count as one; a later one exits immediately (`stop_signals.py`). A separate thread writes the log
+(`broker/environment/output.py`), so a blocked log pipe does not stop the broker.
 
-A node formats its directories itself only if it is alone in its quorum, or if `CLUSTER_ID` says the cluster. Two nodes
-that each form a cluster are worse than one that waits. No node begins a new cluster on topics that no metadata log
-knows (`broker/node/lost_metadata.py`), because it would set all of them aside.
+A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster: two nodes that
+each form a cluster are worse than one that waits. It never starts a new cluster over topics that no metadata log knows
+(`broker/node/lost_metadata.py`), because they would all become strays.
 
-A start is quick because it imports little and compiles nothing: message classes load when an API is first used, and
-compression libraries with the first batch that needs them. `tests/clients/test_start.py` lists the modules that a ready
-node must not have loaded.
+Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
+use. `tests/clients/test_start.py` lists the modules that a ready node must not have loaded.
 
-`serve --processes` is a parent that serves nothing. It starts one `serve` for each node, with overrides from
-`config/processes.py`, and stops the controller among them last, because the others need it to leave cleanly.
+`serve --processes` is a supervisor. It starts one `serve` per node, with overrides from `config/processes.py`, and
+stops the controller last, because the others need it for a controlled shutdown.
 """

@@ -1,4 +1,4 @@
-"""Which levels of the log are wanted. `--log-level` wins over `--override`, then come the variable and the file."""
+"""The configured log levels. Precedence: `--log-level`, `--override`, the environment variable, the file."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ def configured_levels(config: NodeConfig, options: argparse.Namespace, environ: 
     """Returns the level of each subsystem. Raises ConfigError."""
     texts = [environ.get(LEVEL_VARIABLE, ""), *config.barnabas_log_level]
     if not any(each.startswith("barnabas.log.level=") for each in options.override):
-        texts.reverse()  # The variable is above the file.
+        texts.reverse()  # The variable overrides the file.
     return parse_levels([*texts, *options.log_level])

@@ -1,7 +1,7 @@
-"""Whether data was kept by nodes under `--processes`, each in a folder of its own, or by one node without.
+"""Detects a switch between `--processes`, where each node has its own folder, and a single node.
 
-The other kind of start finds nothing where it looks. Left to itself it would format what it does not find, and a new,
-empty cluster would hide the one that is there; so it is told what to do instead. Apache Kafka has no counterpart.
+After a switch, the node would find no data, format its directory, and hide the existing cluster behind an empty one. So
+it refuses to start and prints instructions. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -17,9 +17,7 @@ from storage.files import Files
 
 
 def problem_without_processes(config: NodeConfig, files: Files) -> str | None:
-    """Returns why a node must not begin anew in its log directories: `--processes` has its data in folders there.
-
-    It returns None if there are none."""
+    """Returns an error message if the log directories contain folders from `--processes`, otherwise None."""
     for directory in _directories(config):
         if _is_formatted(files, directory) or not _is_formatted(files, folder_of(directory, config.node_id)):
             continue
@@ -33,11 +31,10 @@ def problem_without_processes(config: NodeConfig, files: Files) -> str | None:
 
 
 def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bool = False) -> str | None:
-    """Returns why the nodes must not begin anew in their folders: a node without `--processes` has its data beside
-    them.
+    """Returns an error message if the directories contain data from a node without `--processes`.
 
-    `first` is the configuration of the first node. `begins_quorum` means what it does for
-    `problem_with_lost_metadata`."""
+    `first` is the first node's configuration. `begins_quorum` is as in `problem_with_lost_metadata`.
+    """
     folders = _directories(first)
     if not any(_is_formatted(files, folder) for folder in folders):
         directories = map(posixpath.dirname, folders)
@@ -66,7 +63,7 @@ def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bo
 
 
 def _move(directory: str, aside: str, folder: str) -> str:
-    """Returns the command that moves a directory's files, those with a dot in front included."""
+    """Returns the command that moves a directory's files, including hidden ones."""
     return f"  mv {directory} {aside} && mkdir {directory} && mv {aside} {folder}"
 
 

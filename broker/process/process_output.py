@@ -1,7 +1,6 @@
-"""What `barnabas serve --processes` writes to its standard output: the lines of its nodes, each with the number of its
-node, and a few of its own.
+"""The output of `barnabas serve --processes`: each node's lines with its id, and the supervisor's own lines.
 
-Where the nodes write an object a line, each line of this process is an object, too.
+If the nodes log JSON, so does the supervisor.
 """
 
 from __future__ import annotations
@@ -20,12 +19,12 @@ def say(text: str) -> None:
 
 
 def prefix_node_id(node_id: int, line: str) -> str:
-    """A line about a node, with the node's number. An object stays an object."""
+    """Adds the node id to a line. JSON stays valid JSON."""
     return f'{{"node": {node_id}, {line[1:]}' if line.startswith('{"') else f"node {node_id}  {line}"
 
 
 class SupervisorOutput:
-    """The lines that this process writes for itself."""
+    """Writes the supervisor's own lines."""
 
     def __init__(self, *, as_json: bool = False) -> None:
         self._formatter = JsonFormatter() if as_json else None
@@ -33,7 +32,7 @@ class SupervisorOutput:
             sys.stdout.tell_gap = gap_line(self._formatter)
 
     def tell(self, text: str, node_id: int | None = None, level: int = logging.WARNING) -> None:
-        """Writes a line; `node_id` is that of the node it is about. Only an object has a level."""
+        """Writes a line about node `node_id`. Only JSON lines include the level."""
         line = escape_lines(text)
         if self._formatter is not None:
             line = self._formatter.format(logging.LogRecord(__name__, level, __file__, 0, "%s", (text,), None))

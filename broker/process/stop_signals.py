@@ -1,10 +1,10 @@
-"""Signals that stop a process of ours, from its first moment to its last.
+"""Handles stop signals throughout the life of a process.
 
-Who stops a node often sends several: timeout(1) signals the command and then its group, make passes on what the
-terminal has sent to all, systemd signals every process of a service, and `--processes` tells its nodes once more. So
-what comes within a second of the first is one wish to stop. A later signal does not wait for a clean stop.
+One stop often sends several signals: timeout(1) signals the command and then its group, make forwards the terminal's
+signal, systemd signals every process of a service, and `--processes` signals its nodes again. So signals within a
+second of the first count as one request. A later signal exits without a clean shutdown.
 
-SIGHUP counts unless it was ignored when the process began: that is what nohup(1) does.
+SIGHUP counts unless it was ignored at startup, as under nohup(1).
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 SAME_REQUEST_S: Final = 1.0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 PARENT: Final = "BARNABAS_PARENT"
-"""The variable that tells a node under `--processes` the id of its parent."""
+"""The variable with the supervisor's process id, for nodes under `--processes`."""
 
 
 class SignalAction(Enum):
     STOP = auto()
     SAME = auto()
-    """The signal belongs to a wish that was there before."""
+    """The signal is part of an earlier request."""
     HURRY = auto()
-    """The process is to leave at once, without a clean stop."""
+    """Exit immediately, without a clean shutdown."""
 
 
 class ShutdownRequest:
-    """Tells what the signals so far ask for."""
+    """Interprets the signals received so far."""
 
     def __init__(self, monotonic: Callable[[], float], *, never_hurries: bool = False) -> None:
         self._monotonic = monotonic
@@ -41,7 +41,7 @@ class ShutdownRequest:
         self._first_s: float | None = None
 
     def add_signal(self) -> SignalAction:
-        """Takes one more signal, and returns what it asks for."""
+        """Records a signal and returns the action to take."""
         now_s = self._monotonic()
         if self._first_s is None:
             self._first_s = now_s
@@ -52,12 +52,12 @@ class ShutdownRequest:
 
 
 def has_parent() -> bool:
-    """Tells whether this is a node under `--processes`. Its parent kills it where a clean stop takes too long."""
+    """Whether this node runs under `--processes`, whose supervisor kills it if a clean shutdown takes too long."""
     return os.environ.get(PARENT) == str(os.getppid())
 
 
 def stop_with_parent(loop: asyncio.AbstractEventLoop, parent: int) -> None:
-    """Sends this process SIGTERM once its parent is gone, as Linux does by itself if it is asked (`processes.py`)."""
+    """Sends this process SIGTERM when its parent exits. On Linux the kernel does so instead (`processes.py`)."""
     if os.getppid() != parent:
         os.kill(os.getpid(), signal.SIGTERM)
     else:
@@ -70,21 +70,22 @@ def stop_signals() -> list[signal.Signals]:
 
 
 def leave_on_signals() -> None:
-    """Has signals end the process at once, as long as nothing is open.
+    """Makes signals exit immediately, for the time before anything is open.
 
-    The first process of a container gets no signal that it has no handler for."""
+    PID 1 in a container receives only signals for which it has a handler.
+    """
     for number in stop_signals():
         signal.signal(number, lambda *_: os._exit(0))
 
 
 def ignore_signals() -> None:
-    """Ignores signals from now on. All is done, and the exit code is to say how."""
+    """Ignores signals from now on, so that they cannot change the exit code."""
     for number in stop_signals():
         signal.signal(number, signal.SIG_IGN)
 
 
 class EarlySignals:
-    """Remembers signals until there is an event loop to take them."""
+    """Records signals until the event loop can handle them."""
 
     def __init__(self) -> None:
         self._numbers = stop_signals()

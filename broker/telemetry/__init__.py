@@ -1,2 +1,2 @@
-"""Metrics that clients push (KIP-714): `subscriptions.py` says who shall push what, `otlp.py` reads what they push, and
-`pushed_metrics.py` keeps it for the metrics page."""
+"""Client telemetry (KIP-714): `subscriptions.py` matches clients to subscriptions, `otlp.py` parses their metrics, and
+`pushed_metrics.py` stores them for the metrics page."""

@@ -1,8 +1,8 @@
-"""Reads the metrics that clients push: OpenTelemetry's MetricsData, as Protocol Buffers.
+"""Parses the metrics that clients push: OpenTelemetry's MetricsData, in Protocol Buffers.
 
-Only what clients of Kafka send is looked at: names, sums and gauges, with their attributes. Everything else is skipped
-by its length. No message is read deeper than these are, and no more points than asked for, so bad input costs no more
-than good input. Counterpart: opentelemetry-proto, which would cost more memory than all the rest of this.
+Only the fields that Kafka clients send are read: names, sums and gauges, with their attributes. Other fields are
+skipped. The nesting depth and the number of points are bounded, so malformed input costs no more than valid input. This
+replaces opentelemetry-proto, which would use more memory than the rest of the package.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from protocol.errors import DecodeError
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
 _DELTA: Final = 1
 _NO_VALUE: Final = 1
-"""The flag of a point that says only that there is none."""
+"""The flag of a point without a value."""
 _VARINT_BYTES_MAX: Final = 10
 
 Value: TypeAlias = "int | memoryview"
@@ -27,16 +27,16 @@ Attributes: TypeAlias = "dict[str, str]"
 class Point(NamedTuple):
     name: str
     attributes: Attributes
-    """Those of the client, and those of the point."""
+    """The attributes of the client and of the point."""
     value: float
     is_counter: bool = False
-    """Whether it only grows."""
+    """Whether it is monotonic."""
     is_delta: bool = False
-    """Whether the value is what has come since the last push."""
+    """Whether the value is the change since the last push."""
 
 
 def read_points(data: bytes, points_max: int) -> list[Point]:
-    """Returns the first points of a MetricsData. Raises DecodeError if it is none."""
+    """Returns the first points of a MetricsData. Raises DecodeError if it is malformed."""
     try:
         return list(islice(_points(memoryview(data)), points_max))
     except (IndexError, struct.error):
@@ -80,7 +80,7 @@ def _number(point: memoryview) -> float | None:
 
 
 def _attributes(message: memoryview, number: int) -> Attributes:
-    """Returns the attributes that the message has in one of its fields, as far as they are plain values."""
+    """Returns the scalar attributes in one field of the message."""
     attributes: Attributes = {}
     for pair in _messages(message, number):
         fields = dict(_fields(pair))

@@ -1,9 +1,9 @@
-"""The metrics that clients have pushed, for the page that Prometheus reads.
+"""Stores the metrics that clients push, for the Prometheus page.
 
-A series is kept until its client has been silent for three of its intervals, so that the page still has the last ones
-of a client that is gone. Clients name metrics as they like: every name here begins with `kafka_client_`, which none of
-the node's own does, and has only characters that names may have. What all of it may take is bounded; who comes when
-there is no room is left out and counted. Pure but for the clock. Counterpart: what a ClientTelemetryReceiver does.
+A series expires after its client has been silent for three push intervals, so the last values of a stopped client can
+still be scraped. Clients choose the names, so each is sanitized and prefixed with `kafka_client_`, which no node metric
+uses. Memory is bounded: points that do not fit are dropped and counted. Pure except for the clock. Counterpart: a
+ClientTelemetryReceiver.
 """
 
 from __future__ import annotations
@@ -18,19 +18,18 @@ from protocol.ids import Uuid
 
 PREFIX: Final = "kafka_client_"
 POINTS_MAX: Final = 2000
-"""How many points of a push are looked at."""
+"""The maximum number of points read from one push."""
 ROOM: Final = 8 * 1024 * 1024
-"""How many characters all series may have."""
+"""The total size of all series, in characters."""
 SHARE: Final = 8
-"""One client may have one part in so many of the room."""
+"""One client may use 1/n of the total size."""
 LABELS_MAX: Final = 16
 VALUE_MAX: Final = 128
-"""How many characters of a name, or of a label, are kept."""
+"""Names and labels are truncated to this length."""
 _SERIES_SIZE: Final = 64
-"""What a series takes beside its texts."""
+"""The overhead of a series, apart from its strings."""
 
 _EXPIRY_INTERVAL_MS: Final = 1000
-"""So seldom is looked who has gone."""
 _STANDARD: Final = "org.apache.kafka."
 _FORBIDDEN: Final = re.compile(r"[^a-zA-Z0-9_]")
 
@@ -62,10 +61,10 @@ class PushedMetrics:
         self._size = 0
         self._next_expiry_ms = 0
         self.dropped = 0
-        """How many points had no room."""
+        """The number of points dropped at the size limit."""
 
     def take(self, instance_id: Uuid, labels: Mapping[str, str], points: Iterable[Point], lifetime_ms: int) -> None:
-        """Keeps what a client has pushed in place of what it had pushed before. `labels` are those of the client."""
+        """Replaces a client's metrics with its latest push. `labels` identify the client."""
         now_ms = int(self._clock.monotonic() * 1000)
         self._forget(now_ms)
         before = self._clients.pop(instance_id, None) or _Client()

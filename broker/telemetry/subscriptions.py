@@ -1,12 +1,12 @@
-"""Which clients shall push which metrics, and how often (KIP-714).
+"""Client metrics subscriptions: which clients push which metrics, and how often (KIP-714).
 
-An operator subscribes to metrics by name and says of which clients (`kafka-client-metrics.sh`). A client asks what is
-wanted of it, and then pushes that, until it is told that its subscription has changed. Whoever asks or pushes more
-often than it shall is refused; that it may come a little early after it has asked is the jitter of its timer.
+An operator subscribes to metrics by name and selects clients (`kafka-client-metrics.sh`). A client fetches its
+subscription and pushes until it is told that the subscription has changed. Requests that come too often are rejected,
+except that the first push may be early because of the client's jitter.
 
-Clients are known by an id that they are given. Only so many are remembered, and none that has been silent for three of
-its intervals. As a publisher it hears what is subscribed to. Pure but for the clock. Counterpart: ClientMetricsManager,
-ClientMetricsInstance.
+The broker assigns each client an instance id. The number of instances is limited, and each expires after three silent
+intervals. Subscriptions arrive through metadata publishing. Pure except for the clock. Counterpart:
+ClientMetricsManager, ClientMetricsInstance.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ logger = logging.getLogger(__name__)
 ALL_METRICS: Final = "*"
 DEFAULT_INTERVAL_MS: Final = 300_000
 INSTANCES_MAX: Final = 16_384
-"""How many clients are remembered. Who was silent for longest is forgotten first."""
+"""The maximum number of client instances. The least recently used is evicted."""
 SILENCE_MIN_MS: Final = 60_000
-"""Nobody is forgotten sooner than this after the last request."""
+"""The minimum time from an instance's last request to its expiry."""
 
 _COMPRESSION_TYPES: Final = frozenset(CompressionType)
 _RESUBSCRIBE_ERRORS: Final = (ErrorCode.UNKNOWN_SUBSCRIPTION_ID, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-"""After these errors a client asks at once what is wanted."""
+"""After these errors, a client immediately fetches its subscription again."""
 
 
 class ClientSubscription(NamedTuple):
-    """What a client shall push."""
+    """The metrics that one client must push."""
 
     subscription_id: int
     metrics: tuple[str, ...]
@@ -51,52 +51,51 @@ class ClientSubscription(NamedTuple):
 
 
 class PushRequest(NamedTuple):
-    """What a client says of the metrics that it pushes."""
+    """The fields of a PushTelemetry request, without the metrics."""
 
     subscription_id: int
     compression_type: int
     size: int
-    """The size of the metrics as they came."""
+    """The size of the metrics as received."""
     is_last: bool = False
 
 
 class ClientInstance:
-    """A client that has asked or pushed."""
+    """A client that has fetched its subscription or pushed metrics."""
 
     __slots__ = ("asked_ms", "attributes", "is_ending", "last_error", "pushed_ms", "seen_ms", "version", "wanted")
 
     def __init__(self, attributes: Mapping[str, str]) -> None:
         self.attributes = attributes
-        """What subscriptions may match."""
+        """The attributes that subscriptions can match."""
         self.version = -1
-        """Of which version of all subscriptions `wanted` is."""
+        """The version of the subscriptions from which `wanted` was computed."""
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.asked_ms: int | None = None
         self.pushed_ms: int | None = None
         self.seen_ms = 0
         self.last_error = ErrorCode.NONE
         self.is_ending = False
-        """Whether it has said that it pushes for the last time."""
+        """Whether the client has sent its terminating push."""
 
     @property
     def lifetime_ms(self) -> int:
-        """For how long it may be silent."""
+        """How long it may be silent before it expires."""
         return max(SILENCE_MIN_MS, 3 * self.wanted.interval_ms)
 
 
 class Subscriptions:
     def __init__(self, max_bytes: int, clock: Clock, random: Random) -> None:
         self.max_bytes = max_bytes
-        """How large metrics may be that are pushed at once, packed and unpacked (`telemetry.max.bytes`)."""
+        """`telemetry.max.bytes`: the maximum size of one push, both compressed and uncompressed."""
         self._clock = clock
         self._random = random
         self._subscriptions: list[Subscription] = []
         self._version = 0
         self._instances: dict[Uuid, ClientInstance] = {}
-        """In the order of their last requests."""
+        """In LRU order."""
 
     def __len__(self) -> int:
-        """Returns how many clients are remembered."""
         return len(self._instances)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -107,9 +106,10 @@ class Subscriptions:
             self._version += 1
 
     def ask(self, instance_id: Uuid, attributes: Mapping[str, str]) -> tuple[Uuid, ClientSubscription]:
-        """Returns what a client shall push, and the id that it has from now on.
+        """Returns a client's subscription and its instance id.
 
-        Raises THROTTLING_QUOTA_EXCEEDED if it has asked or pushed a moment ago."""
+        Raises THROTTLING_QUOTA_EXCEEDED if its last request was too recent.
+        """
         if instance_id == ZERO_UUID:
             instance_id = self._random.uuid()
         now_ms = self._now_ms()
@@ -123,13 +123,11 @@ class Subscriptions:
         return instance_id, instance.wanted
 
     def forget(self, instance_id: Uuid) -> None:
-        """Forgets a client that was not told its id."""
+        """Removes an instance whose id was not sent to the client."""
         self._instances.pop(instance_id, None)
 
     def push(self, instance_id: Uuid, push: PushRequest, attributes: Mapping[str, str]) -> ClientInstance:
-        """Takes note that a client pushes, and returns what is known of it.
-
-        Raises ApiError if it may not push now, or not this."""
+        """Records a push and returns the client's instance. Raises ApiError if the push is too early or invalid."""
         if instance_id in (ZERO_UUID, METADATA_TOPIC_ID):
             raise ApiError(ErrorCode.INVALID_REQUEST, "No client has this id.")
         now_ms = self._now_ms()
@@ -150,7 +148,7 @@ class Subscriptions:
         instances = self._instances
         instance = instances.pop(instance_id, None)
         if instance is None or instance.version != self._version:
-            # A new subscription is told at once, whenever the client has asked last.
+            # A changed subscription is reported immediately, regardless of the last request's time.
             known = attributes if instance is None else instance.attributes
             instance = ClientInstance({**known, "client_instance_id": uuid_to_string(instance_id)})
             instance.version = self._version
@@ -209,7 +207,7 @@ def _subscriptions(configs: ConfigsImage) -> list[Subscription]:
         if resource.type == ResourceType.CLIENT_METRICS and settings:
             try:
                 check_client_metrics(settings)
-            except ConfigError as error:  # Java's patterns are not quite Python's.
+            except ConfigError as error:  # Java's regular expressions differ slightly from Python's.
                 logger.error("no client is asked for the metrics of subscription %s: %s", resource.name, error)
                 continue
             found.append(Subscription.of(settings))

@@ -1,4 +1,4 @@
-"""What a broker has for clients that push metrics."""
+"""A broker's state for client telemetry."""
 
 from __future__ import annotations
 

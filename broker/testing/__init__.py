@@ -1,12 +1,12 @@
-"""The node that serves the tests of others (`barnabas.testing`).
+"""The node behind `barnabas.testing`, which serves users' tests.
 
     test - barnabas/testing (the user's process) == a pair of sockets == main.py - node -+- faults.py - clients
                                                                                          +- links.py - other nodes
 
-It is the product with other surroundings: a command that no user types starts it, files are never synced, and the event
-loop can hold back connections to other nodes. No key, variable or port of a normal node leads here.
+It is the product in a different environment: a hidden command starts it, files are never synced, and the event loop can
+partition it from other nodes. No key, variable or port of a normal node enables this code.
 
-A reset (`reset.py`) is one change of the metadata: all topics go, and the coordinators forget groups and transactions.
-Nothing restarts, and the port stays. When the other end of the sockets closes, or the parent process is gone, the node
-removes its files and ends.
+A reset (`reset.py`) is a single metadata change: all topics are deleted, and with them all groups and transactions.
+Nothing restarts, and the port stays the same. When the socket pair closes or the parent process exits, the node deletes
+its files and exits.
 """

@@ -1,4 +1,4 @@
-"""What a test can get wrong when it asks something of its node."""
+"""Errors in a test's requests to its node."""
 
 
 class UnknownNameError(Exception):
@@ -6,4 +6,4 @@ class UnknownNameError(Exception):
 
 
 class ConversionError(Exception):
-    """A value or a record does not fit its schema, or the registry does not have the schema."""
+    """A value or record does not match its schema, or the registry does not have the schema."""

@@ -1,10 +1,9 @@
-"""What a test wants to go wrong between the node and its clients.
+"""Fault injection between the node and its clients.
 
-Each request of a client passes here before it is dispatched. A fault has some of them refused, delayed or left without
-an answer. While the node is cut off from clients, their requests wait, as packets do that are sent again and again; and
-so do the answers to what they had asked before.
+Every client request passes through here before dispatch. A fault fails it, delays it or drops its response. While the
+node is partitioned from clients, requests and pending responses wait, like retransmitted packets.
 
-Other nodes, and the tests themselves, talk over a listener of their own, which has no faults.
+Other nodes and the test API use a separate listener without faults.
 """
 
 from __future__ import annotations
@@ -40,17 +39,17 @@ class _Rule:
 
 class Faults:
     def __init__(self, dispatcher: Dispatcher, services: NodeServices, own_listener: str) -> None:
-        """Nothing goes wrong on `own_listener`."""
+        """Faults do not apply to `own_listener`."""
         self._dispatcher = dispatcher
         self._services = services
         self._own_listener = own_listener
         self._rules: list[_Rule] = []
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
         self._reconnected: asyncio.Future[None] | None = None
-        """Done when clients are reached again; None while they are."""
+        """Completes when the partition from clients heals; None if there is none."""
 
     def add(self, fault: Fault) -> None:
-        """Raises UnknownName."""
+        """Raises UnknownNameError."""
         self._rules.append(_Rule(fault, self._dispatcher.served))
 
     def clear(self) -> None:
@@ -64,7 +63,7 @@ class Faults:
             self._reconnected = None
 
     def start(self, frame: Frame, connection: Connection) -> Outcome:
-        """Does what `Dispatcher.start` does, unless something is to go wrong."""
+        """Like `Dispatcher.start`, with faults applied."""
         if connection.listener_name == self._own_listener:
             return self._dispatcher.start(frame, connection)
         if self._reconnected is not None:
@@ -100,7 +99,7 @@ class Faults:
         return await _result(self._dispatcher.start(frame, connection))
 
     def _refusing_dispatcher(self, api_key: int, code: ErrorCode) -> Dispatcher:
-        """Returns one whose handler of the API refuses everything with the code."""
+        """Returns a dispatcher that fails every request of the API with the code."""
         dispatcher = self._refusing.get((api_key, code))
         if dispatcher is None:
             dispatcher = self._refusing[api_key, code] = Dispatcher(self._services)
@@ -114,7 +113,7 @@ class Faults:
         return dispatcher
 
     def _hold_back(self, outcome: Outcome) -> Outcome:
-        """Has an answer that is not ready yet wait, once it is, for as long as clients are cut off."""
+        """Holds a pending response back while clients are cut off."""
         if outcome is None or isinstance(outcome, list | Parked):
             return self._hold(outcome)
         return self._hold_later(outcome)
@@ -140,7 +139,7 @@ def _hang_up() -> NoReturn:
 
 
 async def _drop_response(outcome: Outcome) -> Parked | None:
-    """Lets a request have its effect, and closes the connection in place of the answer."""
+    """Lets a request take effect, and closes the connection instead of responding."""
     response = await _result(outcome)
     if not isinstance(response, Parked):
         _hang_up()

@@ -1,8 +1,8 @@
-"""Connections to other nodes that can be cut, without any right on the host's network.
+"""Simulates network partitions between nodes, without privileges on the host.
 
-The event loop is the network of a node, so it is where a cable breaks: what is sent over a cut connection waits, what
-comes is not read, new connections get no answer, and nobody is told. When the cut is healed, everything goes on, as TCP
-does that has sent its packets again and again. Each of the two nodes holds back the connections that it has opened.
+The event loop implements the cut: writes are buffered, nothing is read, new connections hang, and neither side is
+notified. When the cut heals, everything resumes, as it does after TCP retransmissions. Each node blocks the connections
+that it opened.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
         while port in self._cut_ports:
             await self._has_changed.wait()
         user = make()
-        if port is None or not isinstance(user, asyncio.BufferedProtocol):  # The other kind only looks who listens.
+        if port is None or not isinstance(user, asyncio.BufferedProtocol):  # Other protocols only probe for a listener.
             return await super().create_connection(lambda: user, host, port, **options)
         link = _Link(user, port, self._links)
         transport, _ = await super().create_connection(lambda: link, host, port, **options)
@@ -51,7 +51,7 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
 
 
 class _Link(asyncio.BufferedProtocol):
-    """Stands between a connection and its user; it is the protocol of one, and the transport of the other."""
+    """A proxy between a connection and its user: the protocol of the former and the transport of the latter."""
 
     def __init__(self, user: asyncio.BufferedProtocol, port: int, links: set[_Link]) -> None:
         self.port = port
@@ -60,7 +60,7 @@ class _Link(asyncio.BufferedProtocol):
         self._transport: Any = None
         self._is_cut = False
         self._is_given_up = False
-        """Whether the user has closed it during the cut. The other end hears of it later."""
+        """Whether the user closed it during the cut. The peer sees the close after the cut heals."""
         self._unsent: list[Any] = []
 
     def set_cut(self, is_cut: bool) -> None:
@@ -123,7 +123,7 @@ class _Link(asyncio.BufferedProtocol):
 
 
 class _LinkTransport:
-    """The end of a link that its user holds. Whatever is not about sending and closing is the connection's."""
+    """The transport that a link's user holds. It delegates everything but writing and closing to the connection."""
 
     def __init__(self, link: _Link, transport: Any) -> None:
         self._link = link

@@ -1,4 +1,4 @@
-"""The entrance to the process of a node that serves tests, as `barnabas/testing/process.py` starts it."""
+"""The entry point of a test node's process, which `barnabas/testing/process.py` starts."""
 
 from __future__ import annotations
 

@@ -1,11 +1,10 @@
-"""The process of a node that serves tests.
+"""The process of a test node.
 
-It is a node like any other, but for what surrounds it: it is told its configuration over a pair of sockets, whose end
-is its standard input. Over the same channel come connections, each with one request of a test. No configuration key,
-variable or port leads here.
+Its standard input is one end of a socket pair. That channel carries the configuration, and then a connection for each
+request of the test API. No configuration key, variable or port enables this code.
 
-When the other end of the channel is closed, the node removes its files and ends. So it does when the process of the
-tests is gone, since a child of that may still hold a copy of the other end.
+The node deletes its files and exits when the channel closes. It also does so when the test process exits, because a
+child of that process may still hold the channel open.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from protocol.errors import ApiError, StorageError
 CHANNEL: Final = 0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
-"""How often the files are removed anew, while threads of the node go on writing some."""
+"""The attempts to delete the files, since the node's threads may still be creating some."""
 _REQUESTS: Final = msgspec.msgpack.Decoder(Request)
 _STOPPED: Final = Response(msgspec.Raw(msgspec.msgpack.encode(None)))
 
@@ -40,7 +39,7 @@ logger = logging.getLogger(__name__)
 
 
 def run() -> int:
-    """Serves until nobody needs the node any more. Returns the exit code."""
+    """Serves until the tests are finished. Returns the exit code."""
     channel = socket.socket(fileno=CHANNEL)
     start = _first_request(channel)
     if start is None:
@@ -53,7 +52,7 @@ def run() -> int:
 
 
 def _first_request(channel: socket.socket) -> Start | None:
-    """Returns None if the tests are gone."""
+    """Returns None if the test process has exited."""
     length = channel.recv(LENGTH_BYTES, socket.MSG_WAITALL)
     data = channel.recv(int.from_bytes(length, "big"), socket.MSG_WAITALL) if length else b""
     if not data:
@@ -86,11 +85,11 @@ class _Process:
         if isinstance(result, Response):
             await self._tested.node.failed.wait()
             if not self._is_stopping:
-                os._exit(1)  # The node has said why.
+                os._exit(1)  # The node has logged the reason.
         await loop.create_future()
 
     def _take_connection(self) -> None:
-        """Takes a connection for one request, or notices that nobody needs the node any more."""
+        """Receives a connection for one request, or notices that the channel has closed."""
         try:
             data, descriptors, _, _ = socket.recv_fds(self._channel, 1, 1)
         except OSError:
@@ -116,12 +115,12 @@ class _Process:
             os._exit(0)
 
     async def _outcome(self, data: bytes) -> Response | Failure:
-        """Returns the answer to a request, whatever is wrong with it: the node has to serve other tests."""
+        """Returns a response even to an invalid request, because the node must keep serving other tests."""
         try:
             request = _REQUESTS.decode(data)
             if isinstance(request, Stop):
                 self._is_stopping = True
-                asyncio.get_running_loop().remove_reader(self._channel)  # Its end would remove the data.
+                asyncio.get_running_loop().remove_reader(self._channel)  # EOF on the channel would delete the data.
                 await self._tested.node.stop()
                 return _STOPPED
             return _encode_response(await self._tested.answer(request))

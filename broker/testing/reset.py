@@ -1,7 +1,7 @@
-"""Makes a cluster as it was after its start, with a batch of metadata.
+"""Resets a cluster to its initial state with one batch of metadata records.
 
-Groups and transactions are what their internal topics say, so they go with these. The rest is what users can set:
-configurations, quotas, ACLs, users and tokens.
+Groups and transactions disappear with their internal topics. The remaining state is configurations, quotas, ACLs, users
+and tokens.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ REASON: Final = "a test begins"
 
 
 class ClusterResetter:
-    """Leads the cluster back to the metadata that is there when this is made, which has no topics."""
+    """Restores the metadata that existed when this object was created, which has no topics."""
 
     def __init__(self, controller: Controller, loader: MetadataLoader) -> None:
         self._controller = controller
@@ -44,7 +44,7 @@ class ClusterResetter:
         loader.add_rest_listener(self._published.set)
 
     async def reset(self) -> None:
-        """Returns once this node, whose controller has to be active, has published the change."""
+        """Returns once this node has published the change. Its controller must be active."""
         appended: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._controller.do(self._append(appended))
         offset = await appended
@@ -63,7 +63,7 @@ class ClusterResetter:
 
 
 def reset_records(first: MetadataImage, now: MetadataImage) -> Iterator[VersionedRecord]:
-    """Yields the records that lead from `now` back to `first`."""
+    """Yields the records that change `now` back to `first`."""
     for topic_id in now.topics.by_id:
         yield RemoveTopicRecord(topic_id=topic_id), 0
     wanted, present = _settings(first), _settings(now)
@@ -81,7 +81,7 @@ class _Setting(NamedTuple):
 
 
 def _settings(image: MetadataImage) -> Mapping[str, _Setting]:
-    """Returns all that users can set by what it is about. Configurations of topics go with their topics."""
+    """Returns all user settings by key. Topic configurations are deleted with their topics."""
     settings = (
         _Setting(record, _REMOVALS[type(record)](record))
         for record, _ in image_records(replace(image, topics=TopicsImage(), cluster=ClusterImage()))
@@ -104,4 +104,4 @@ _REMOVALS: Final[Mapping[type[Message], Callable[[Any], Message]]] = {
     ),
     DelegationTokenRecord: lambda record: RemoveDelegationTokenRecord(token_id=record.token_id),
 }
-"""What takes a setting back, which also says what it is about."""
+"""The record that removes a setting, which also identifies it."""

@@ -1,7 +1,7 @@
-"""Keys and values with schemas, for tests. The tests' own process cannot import the rooms that know the languages.
+"""Encodes and decodes keys and values with schemas. The test process cannot import the `schemas` package itself.
 
-Both functions block while they ask the node's registry, so they run on a thread. They keep no schema, because a reset
-gives the same ids to others.
+Both functions block on the node's registry, so they run on a thread. They cache no schemas, because ids are reused
+after a reset.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The progress of a share group, from the state that this node's share coordinator has stored.
 
-Kafka's protocol cannot say which records behind the start offset are done.
+Kafka's protocol cannot say which records after the start offset are complete.
 """
 
 from __future__ import annotations

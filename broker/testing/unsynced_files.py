@@ -1,7 +1,7 @@
-"""Files that nobody needs after a power cut: those of a node that serves tests.
+"""Files without fsync, for test nodes.
 
-Waiting for the disk is most of what creating and deleting topics costs. What was written outlasts the process all the
-same, since the kernel has it.
+Syncing dominates the cost of creating and deleting topics. The data still survives a process crash, because it is in
+the page cache.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
-"""What `barnabas explain` and `doctor` cannot learn by Kafka's protocol, as one JSON object.
+"""The JSON of `/diagnosis`: facts that `barnabas explain` and `doctor` cannot get through Kafka's protocol.
 
-    node, now_ms           who tells, and what its clock says
-    descriptors            how many this process has open, and may have
-    replicas               those of partitions led here that are not in sync: since when, and how far they are
-    uncleanable            logs that could not be compacted when that was last tried, and why
-    rebalances             of groups coordinated here: when the last one began, and why
+    node, now_ms           the node's id and its clock
+    descriptors            the open file descriptors, and their limit
+    replicas               out-of-sync replicas of partitions led here: since when, and their progress
+    uncleanable            logs whose last compaction failed, and why
+    rebalances             the time and reason of the last rebalance of each group coordinated here
     not_ready              streams groups coordinated here that are not ready, and why
-    queues                 share partitions led here: their records in flight (`queues.py`)
+    queues                 the in-flight records of share partitions led here (`queues.py`)
 
-Nothing is kept for it but a few values beside each group and each replica. Whoever reaches the port may read it, so the
-ids of members are cut: a whole one is what a member proves itself with.
+It costs only a few stored values per group and replica. The endpoint has no authentication, so member ids are
+truncated: a full id would let a reader impersonate the member.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ if TYPE_CHECKING:
     from broker.node.node import Node
 
 REPLICAS_MAX: Final = 20_000
-"""No more replicas that are out are told than these."""
+"""The maximum number of out-of-sync replicas to report."""
 GROUPS_MAX: Final = 20_000
 UNCLEANABLE_MAX: Final = 1_000
 _RANDOM_PART: Final = re.compile(r"([0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 
 
 async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes], float]:
-    """Returns the object, and for how long the loop was kept from other work for it."""
+    """Returns the JSON, and the event loop time spent on it."""
     slices = Slices(clock, thread_cpu_s)
     found: dict[str, Any] = {
         "node": node_id,
@@ -110,7 +110,7 @@ async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]]
 
 
 def without_ids(text: str) -> str:
-    """Returns a text in which the random parts of ids are cut."""
+    """Truncates the random parts of ids in a text."""
     return _RANDOM_PART.sub(lambda match: f"{match[1]}...", text)
 
 

@@ -1,8 +1,8 @@
-"""The console, schema registry and REST proxy of a node, which cost nothing until somebody asks.
+"""Starts the node's console, schema registry and REST proxy on demand (socket activation).
 
-The node holds sockets that listen, and accepts nothing there. The first connection has it start the process that
-answers (`gateway/for_node.py`), which takes the connections itself. That process ends when nobody has asked for a
-while, and the node watches the sockets again.
+The node holds the listening sockets but never accepts on them. The first connection starts the gateway process
+(`gateway/for_node.py`), which accepts connections itself. That process exits when idle, and the node watches the
+sockets again.
 """
 
 from __future__ import annotations
@@ -45,9 +45,9 @@ BACKLOG: Final = 1024
 """Connections wait here while the process starts."""
 BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
-"""The process of a node that was killed has the ports for a moment longer."""
+"""The gateway of a killed node holds the ports for a moment longer."""
 LEAVE_S: Final = 3.0
-"""A registry and the consumers of a REST proxy have so long to leave their groups."""
+"""The time for the registry and the REST proxy's consumers to leave their groups."""
 
 
 class GatewayLauncher:
@@ -56,17 +56,16 @@ class GatewayLauncher:
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
         self._channel: socket.socket | None = None
-        """Our end of the standard input of the process. It ends with the process."""
+        """Our end of the process's standard input. It reaches EOF when the process exits."""
         self._process: subprocess.Popen[bytes] | None = None
         self._changing: asyncio.Task[None] | None = None
-        """Starts the process, or waits for its end."""
+        """The task that starts the process or waits for its exit."""
         self._launch_message = b""
-        """The process is told this."""
         self.urls: dict[str, str] = {}
-        """By the name of the service."""
+        """By service name."""
 
     async def bind(self) -> None:
-        """Takes the ports of the node's services. Raises StartupError or ConfigError."""
+        """Binds the ports of the node's services. Raises StartupError or ConfigError."""
         for binding in list(service_bindings(self._config)):
             try:
                 self._bound[await _listen(binding)] = binding
@@ -114,7 +113,7 @@ class GatewayLauncher:
         }
 
     async def forget(self) -> None:
-        """Ends the process at once, with all that it remembers. The next connection starts another."""
+        """Ends the process immediately, discarding its state. The next connection starts a new one."""
         await self._settle()
         if self._process is not None:
             self._process.kill()
@@ -126,7 +125,7 @@ class GatewayLauncher:
         self._release()
         if self._process is not None:
             process = self._process
-            self._on_exit()  # It leaves when its standard input ends.
+            self._on_exit()  # The process exits when its standard input closes.
             assert self._changing is not None
             with suppress(TimeoutError):
                 await asyncio.wait_for(asyncio.shield(self._changing), LEAVE_S)
@@ -151,7 +150,7 @@ class GatewayLauncher:
             asyncio.get_running_loop().remove_reader(bound.fileno())
 
     def _wake(self) -> None:
-        """Is called when a connection waits."""
+        """Called when a connection is waiting."""
         self._unwatch()
         self._changing = asyncio.get_running_loop().create_task(self._start())
 
@@ -171,12 +170,12 @@ class GatewayLauncher:
                 return
         self._channel = ours
         ours.setblocking(False)
-        with suppress(OSError):  # A process that is gone already shows at the channel.
+        with suppress(OSError):  # If the process has already exited, the channel reports it.
             await asyncio.get_running_loop().sock_sendall(ours, self._launch_message + b"\n")
         asyncio.get_running_loop().add_reader(ours.fileno(), self._on_exit)
 
     def _on_exit(self) -> None:
-        """Is called when the process has closed its end, since it sends nothing."""
+        """Called when the channel is readable, which means EOF because the process sends nothing."""
         assert self._channel is not None and self._process is not None
         loop = asyncio.get_running_loop()
         loop.remove_reader(self._channel.fileno())
@@ -188,7 +187,7 @@ class GatewayLauncher:
         code = await self._environment.executor.run(process.wait)
         self._process = None
         if code > 0:
-            # It would do so again. A client is refused now, and does not wait for ever.
+            # It would fail again, so refuse clients instead of leaving them waiting.
             logger.warning("the gateway has ended with %d, and its standard error output says why", code)
             self._release()
         else:
@@ -196,7 +195,7 @@ class GatewayLauncher:
 
 
 async def _listen(binding: ServiceBinding) -> socket.socket:
-    """Returns a socket at the first port that is free. Raises OSError."""
+    """Returns a socket on the first free port. Raises OSError."""
     *others, last = binding.ports
     for port in others:
         with suppress(OSError):

@@ -1,15 +1,14 @@
-"""A small HTTP server for pages that machines ask for: GET and HEAD, a few at a time, nothing kept in memory for long.
+"""A small HTTP server for metrics and health checks, with GET and HEAD only.
 
-Requests are read by h11, which is imported, off the loop, with the first connection. What a stranger can do is bounded:
+h11 parses the requests, and is imported off the event loop on the first connection. An untrusted client is limited:
 
-    connections        CONNECTIONS_MAX; one more closes the one that has been silent for longest, or is closed itself
-    a request          HEAD_BYTES_MAX, no body, whole within REQUEST_S of the connection or of the answer before
-    an answer          whoever has not taken it within ANSWER_S is disconnected
-    garbage            a status of 4xx and the end of the connection
+    connections        CONNECTIONS_MAX; one more evicts the longest idle connection, or is closed itself
+    a request          HEAD_BYTES_MAX, no body, complete within REQUEST_S of connecting or of the previous response
+    a response         must be read within RESPONSE_S
+    malformed input    gets a 4xx status and closes the connection
 
-Requests of a connection are answered one after the other. A client that closes its side behind its last one is answered
-all the same. Large answers are packed for those who ask for it, off the loop and once.
-Counterpart: none; beside Apache Kafka, the JMX exporter's agent.
+A connection's requests are handled sequentially, even after the client half-closes it. Large responses are gzipped on
+request, once and off the event loop. Counterpart: the JMX exporter's agent.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ CONNECTIONS_MAX: Final = 32
 HEAD_BYTES_MAX: Final = 8 * 1024
 REQUEST_S: Final = 10.0
 IDLE_S: Final = 330.0
-"""How long an idle connection stays open: a little longer than Prometheus keeps one."""
+"""The idle timeout, slightly longer than that of Prometheus."""
 RESPONSE_S: Final = 30.0
 PIECE_BYTES: Final = 256 * 1024
-"""So much of an answer is handed to the socket at a time."""
+"""The bytes written to the socket at a time."""
 
 TEXT: Final = "text/plain; charset=utf-8"
 METHODS: Final = (b"GET", b"HEAD")
@@ -52,13 +51,12 @@ _REASONS: Final = {
 _DAYS: Final = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _MONTHS: Final = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _GZIP_LEVEL: Final = 1
-"""The level of compression. It makes a page of metrics a twentieth of its size, and higher levels cost more than they
-win."""
+"""This shrinks a metrics page to a twentieth; higher levels cost more than they save."""
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
 class Blocks:
-    """A large body, in pieces as they were made."""
+    """A large body, as a list of blocks."""
 
     def __init__(self, blocks: Sequence[bytes], executor: Executor) -> None:
         self.blocks = blocks
@@ -66,7 +64,7 @@ class Blocks:
         self._packing: asyncio.Future[bytes] | None = None
 
     async def gzipped(self) -> bytes:
-        """Returns the body packed. It is packed once, for however many ask."""
+        """Returns the compressed body, which is computed only once."""
         if self._packing is None:
             self._packing = self._executor.run(_compress, self.blocks)
         return await asyncio.shield(self._packing)
@@ -89,7 +87,7 @@ Handler = Callable[[], HttpResponse | Awaitable[HttpResponse]]
 
 class HttpServer:
     def __init__(self, handlers: Mapping[str, Handler], clock: Clock, executor: Executor) -> None:
-        """`handlers` are the functions that answer, by path."""
+        """`handlers` maps paths to functions."""
         self.handlers = handlers
         self.clock = clock
         self._executor = executor
@@ -98,10 +96,10 @@ class HttpServer:
         self._connections: dict[_HttpConnection, None] = {}
         self.refused = 0
         self.unsent_bytes = 0
-        """How much of the answers that are being sent has not left."""
+        """The unsent bytes of all responses in progress."""
 
     async def listen(self, *sockets: socket.socket) -> None:
-        """Accepts connections on sockets that are bound. Raises OSError where another program listens by now."""
+        """Accepts connections on bound sockets. Raises OSError if another program has started listening on the port."""
         start_listening(sockets, CONNECTIONS_MAX)
         loop = asyncio.get_running_loop()
         for bound in sockets:
@@ -136,7 +134,7 @@ class HttpServer:
         return await asyncio.shield(self._importing)
 
     def date(self) -> str:
-        """Returns the date as HTTP writes it, whatever the language of the host."""
+        """Returns the date in HTTP format, regardless of the locale."""
         now = time.gmtime(self.clock.wall_ms() // 1000)
         day, month = _DAYS[now.tm_wday], _MONTHS[now.tm_mon - 1]
         return f"{day}, {now.tm_mday:02} {month} {now.tm_year} {now.tm_hour:02}:{now.tm_min:02}:{now.tm_sec:02} GMT"
@@ -149,7 +147,7 @@ class _HttpConnection(asyncio.Protocol):
         self._h11: Any = None
         self._parser: Any = None
         self._early = bytearray()
-        """The bytes that came before there was a parser."""
+        """Bytes that arrived before the parser was loaded."""
         self._has_ended = False
         self._task: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -189,7 +187,7 @@ class _HttpConnection(asyncio.Protocol):
         self._read()
 
     def eof_received(self) -> bool:
-        """Keeps our side open. A client that sends no more may still want an answer, as `nc -N` does."""
+        """Keeps our side open, because a client may half-close and still expect a response (`nc -N`)."""
         self._has_ended = True
         if self._parser is None:
             return bool(self._early)
@@ -209,14 +207,14 @@ class _HttpConnection(asyncio.Protocol):
 
     @property
     def is_idle(self) -> bool:
-        """Whether no request is under way."""
+        """Whether no request is in progress."""
         return self._task is None or self._parser is None
 
     def abort(self) -> None:
         if self._transport is not None:
             self._transport.abort()
 
-    # One request after the other.
+    # Requests.
 
     async def _prepare(self) -> None:
         self._h11 = await self._server.h11()
@@ -230,10 +228,10 @@ class _HttpConnection(asyncio.Protocol):
             self._read()
 
     def _read(self) -> None:
-        """Begins to answer once a whole request has come."""
+        """Starts the response once a complete request has arrived."""
         if self._task is not None or self._transport is None:
             if len(self._parser.trailing_data[0]) > HEAD_BYTES_MAX:
-                self.abort()  # it sends on while it waits for an answer
+                self.abort()  # it keeps sending while a response is pending
             return
         try:
             event = self._parser.next_event()
@@ -243,7 +241,7 @@ class _HttpConnection(asyncio.Protocol):
         if isinstance(event, self._h11.Request):
             self._begin(self._respond(event))
         elif event is not self._h11.NEED_DATA:
-            self._transport.close()  # it has ended, and has its answers
+            self._transport.close()  # EOF, and all responses are sent
 
     def _begin(self, work: Any) -> None:
         self._stop_timer()
@@ -257,7 +255,7 @@ class _HttpConnection(asyncio.Protocol):
         try:
             event = self._parser.next_event()
         except self._h11.RemoteProtocolError:
-            event = None  # a body, and not even a good one
+            event = None  # a malformed body
         if not isinstance(event, self._h11.EndOfMessage):
             await self._refuse(413, "a request here has no body")
             return
@@ -293,7 +291,7 @@ class _HttpConnection(asyncio.Protocol):
                 self._write(self._head(response, size, is_last=is_last))
                 for piece in _pieces(blocks) if with_body else ():
                     self._write(self._h11.Data(data=piece))
-                    # A socket that takes all at once leaves others their turn, too.
+                    # Yield even if the socket accepts everything.
                     await (self._drained or asyncio.sleep(0))
                 self._write(self._h11.EndOfMessage())
         except TimeoutError:
@@ -330,7 +328,7 @@ class _HttpConnection(asyncio.Protocol):
         self._wait_for_request(IDLE_S)
         self._read()
 
-    # Time.
+    # Timeouts.
 
     def _wait_for_request(self, timeout_s: float) -> None:
         self._stop_timer()
@@ -352,8 +350,7 @@ def _pieces(blocks: Sequence[bytes]) -> Iterator[memoryview]:
 
 
 def _path_of(target: bytes) -> str:
-    """Returns the path that is asked for. It may stand in a whole address, as proxies are asked and servers have to
-    take it."""
+    """Returns the request path. Servers must also accept the absolute URL that is sent to proxies."""
     text = target.decode("latin-1").partition("?")[0]
     if not text.startswith("/"):
         text = "/" + text.partition("://")[2].partition("/")[2]
@@ -363,7 +360,7 @@ def _path_of(target: bytes) -> str:
 async def _negotiate_encoding(
     response: HttpResponse, blocks: Blocks, requested: Iterable[tuple[bytes, bytes]]
 ) -> HttpResponse:
-    """Returns the answer in the form that the headers of the request ask for."""
+    """Returns the response in the encoding that the request accepts."""
     varies = ("vary", "accept-encoding")
     if not _takes_gzip(requested):
         return response._replace(headers=(varies,))

@@ -12,9 +12,9 @@ if TYPE_CHECKING:
     from broker.sharing.views import RunView
 
 RUNS_MAX: Final = 100
-"""A partition shows its oldest runs, because these hold back the others."""
+"""Each partition lists its oldest runs, because they hold back the others."""
 ALL_RUNS_MAX: Final = 50_000
-"""Once the page has so many, the remaining partitions only count theirs."""
+"""After this many runs, the remaining partitions report only counts."""
 _OPEN: Final = ("available", "acquired")
 
 
@@ -41,7 +41,7 @@ async def queues(node: Node, now_ms: int, slices: Slices) -> dict[str, dict[str,
 
 
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
-    """A member appears as the CRC-32 of its id. Only a reader that may describe the group can tell which one it is."""
+    """A member appears as the CRC-32 of its id, so only a reader that may describe the group can identify it."""
     found = {"first": run.first_offset, "last": run.last_offset, "deliveries": run.delivery_count}
     if run.state == "acquired":
         held_ms = max(0, now_ms - run.acquired_ms)

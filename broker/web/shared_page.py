@@ -1,5 +1,7 @@
-"""A page that takes time to make: one is made at a time, and whoever asks meanwhile gets the same. The next one waits
-until making it has taken no more than a fifth of the time."""
+"""An expensive page that is built one at a time and shared by concurrent requests.
+
+The next build is delayed so that building takes at most a fifth of the time.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +13,10 @@ from broker.environment.environment import Clock, Executor
 from broker.web.http import Blocks
 
 SHARE_OF_TIME: Final = 5
-"""A page takes at most one part in so many of the time."""
+"""Building takes at most 1/n of the time."""
 
 Make = Callable[[], Awaitable[tuple[list[bytes], float]]]
-"""Returns a page in blocks, and for how long the loop was kept from other work for it."""
+"""Returns a page in blocks, and the event loop time spent on it."""
 
 
 class SharedPage:
@@ -23,10 +25,9 @@ class SharedPage:
         self._clock = clock
         self._executor = executor
         self._page: asyncio.Task[Blocks] | None = None
-        """The page that is being made. Once it is there, only those who wait for it keep it."""
+        """The build in progress. Only its waiters keep the finished page."""
         self._next_page_s = 0.0
         self.waiting = 0
-        """How many wait for it."""
 
     async def get(self) -> Blocks:
         if self._page is None:

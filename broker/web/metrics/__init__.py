@@ -1,11 +1,10 @@
-"""What a node tells of itself over HTTP: `/metrics` for Prometheus, `/healthz` and `/readyz` for whoever runs it.
+"""The node's HTTP endpoints: `/metrics` for Prometheus, and the health checks `/healthz` and `/readyz`.
 
-    listener.py                        the paths and their limits; imports next to nothing
-    table.py                           THE table of metrics
-    node_samples.py, ..._samples.py    read the counters when the page is asked for
-    page.py                            writes it, in slices
+    listener.py                        the routes and their limits; imports almost nothing
+    table.py                           the table of all metrics
+    node_samples.py, ..._samples.py    read the counters during a scrape
+    page.py                            renders the page, in time slices
 
-The parts of the node count where the work is done, in plain numbers (broker/environment/counters.py).
-A node that nobody scrapes pays for the counting and nothing more: the last two lines, and prometheus_client for
-what it knows of processes, are imported with the first scrape.
+Components count in plain integers (broker/environment/counters.py). A node that is never scraped pays only for that:
+the samples, the page and prometheus_client (for process metrics) are imported on the first scrape.
 """

@@ -1,10 +1,10 @@
-"""What else the metrics of the table are called: by other usual rules for the JMX exporter, and by other reporters.
+"""Alternative metric names, as produced by other common JMX exporter rules and other reporters.
 
-Each set of rules makes a name from the same bean of Kafka's, and so the samples are the same. Those of USUAL are on
-every page. The others would double it, and are there with `metrics.names=all`:
+Each rule set names the same Kafka MBean, so the samples are identical. The USUAL aliases are on every page. The others
+would double its size, and need `metrics.names=all`:
 
-    USUAL      names as they are (`bytesinpersec`): Confluent's jmx-monitoring-stacks, Grafana's mixin, and what the
-               exporter's example kafka-kraft-3_0_0 has of its own
+    USUAL      unchanged names (`bytesinpersec`): Confluent's jmx-monitoring-stacks, Grafana's mixin, and the
+               additions of the exporter's example kafka-kraft-3_0_0
     reporter   Strimzi's metrics reporter: meters keep PerSec and are counters (`bytesinpersec_total`)
     bitnami    Bitnami's chart: the attribute comes last (`activecontrollercount_value`)
     oldest     the exporter's own example for Kafka 0.8.2, where a log's metrics lack the name of the bean
@@ -21,11 +21,11 @@ from broker.web.metrics.table import METRICS, Metric
 PER_SECOND: Final = "PerSec"
 PERCENT: Final = "Percent"
 IDLE_METER: Final = "RequestHandlerAvgIdlePercent"
-"""Attributes that are called a percentage and are the rate of a meter. Other percentages are gauges."""
+"""Attributes named as percentages that are really the rate of a meter. Other percentages are gauges."""
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
-"""Types of Kafka's newer kind of metrics without a hyphen."""
+"""The types of Kafka sensors whose names have no hyphen."""
 ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
 
@@ -40,14 +40,14 @@ class Alias(NamedTuple):
 
 
 class _Bean(NamedTuple):
-    """Where Kafka keeps a metric: `kafka.GROUP:type=TYPE,name=NAME`. Those of its newer kind, whose types have hyphens,
-    are attributes of a bean for the whole type."""
+    """A Kafka MBean: `kafka.GROUP:type=TYPE,name=NAME`. Sensors, whose types have hyphens, are attributes of one bean
+    per type."""
 
     group: str
     type: str
     name: str
     part: str
-    """What follows the name: `_count` for a histogram."""
+    """The suffix of the name: `_count` for a histogram."""
 
     @property
     def is_sensor(self) -> bool:
@@ -76,7 +76,7 @@ def _bean_of(metric: Metric) -> _Bean | None:
 
 def _usual(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.name == IDLE_METER:
-        # A meter: by its own name goes what it has counted, nanoseconds. These two are its rate, as the table's is.
+        # A meter's own name has its count, in nanoseconds. These two names have its rate, like the table's metric.
         yield Alias(f"{bean.whole_name}_total".lower(), metric.type)
         yield Alias(f"{bean.whole_name}_oneminuterate".lower(), metric.type)
     elif bean.name == "current-state":
@@ -140,9 +140,10 @@ _RULES: Final[Mapping[str, Sequence[_Rules]]] = {
 
 
 def metric_aliases(which: str) -> dict[str, list[Alias]]:
-    """Returns the further names of each metric, by its name in the table.
+    """Returns the aliases of each metric, by its name in the table.
 
-    `which` is a value of metrics.names."""
+    `which` is a value of metrics.names.
+    """
     taken = set(METRICS)
     found: dict[str, list[Alias]] = {}
     beans = [(metric, bean) for metric in METRICS.values() if (bean := _bean_of(metric)) is not None]

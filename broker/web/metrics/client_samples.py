@@ -1,5 +1,4 @@
-"""What a page says of clients: how often they were refused, how they use their quotas, and which metrics they have
-pushed themselves."""
+"""Client metrics: authorization denials, quota usage, and the metrics that clients push."""
 
 from __future__ import annotations
 
@@ -57,7 +56,7 @@ async def _usages(quota: Quota, prefix: str, rate: str, samples: Samples, slices
 
 
 async def pushed_blocks(metrics: PushedMetrics, slices: Slices) -> list[bytes]:
-    """Returns what clients have pushed, in blocks. Their names are on the page as they have chosen them."""
+    """Renders the pushed metrics in blocks, under the names that the clients chose."""
     lines: defaultdict[str, list[str]] = defaultdict(list)
     counters: dict[str, bool] = {}
     for series, value, is_counter in metrics:

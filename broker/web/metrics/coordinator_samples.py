@@ -1,6 +1,6 @@
-"""What a page says of the groups and the transactions that this broker coordinates.
+"""Metrics of the groups and transactions that this broker coordinates.
 
-They are read in slices, from lists made at the beginning, for what they come from may change in between.
+They are read in time slices from copied lists, because the coordinators may change in between.
 """
 
 from __future__ import annotations
@@ -124,7 +124,7 @@ async def transaction_samples(node: Node, samples: Samples, slices: Slices) -> N
 
 
 async def _ends_elsewhere(node: Node, slices: Slices, shards: Iterable[GroupShard], end_offsets: EndOffsets) -> Ends:
-    """Returns the ends of the partitions that groups read and other brokers lead."""
+    """Returns the high watermarks of the consumed partitions that other brokers lead."""
     image = node.quorum.cache.image
     if len(image.cluster.brokers) == 1:
         return {}
@@ -164,11 +164,10 @@ async def _lag(
         if end is None:
             knows_all = False
         else:
-            # An offset beyond the end is one of a topic that was there before, or newer than what is known of the
-            # end; it is not behind.
+            # An offset beyond the end belongs to a deleted topic, or is newer than the known end; it has no lag.
             lag = max(0, end - offset)
             lag_column.add(labels, (lag,))
             lag_sum += lag
         await slices.pause()
-    # The sum of those that are known would look like a group that catches up.
+    # A partial sum would look as if the group were catching up.
     return offset_sum, lag_sum if knows_all else None

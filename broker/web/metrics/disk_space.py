@@ -1,4 +1,4 @@
-"""How much room the disks of the log directories have: asked off the loop, and not waited for where a disk hangs."""
+"""The free space of the log directories, queried off the event loop so that a hung disk blocks nothing."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from storage.directory import LogDirectories
 PATIENCE_S: Final = 1.0
 
 Space = tuple[int, int]
-"""(size of the file system, what is usable of it), in bytes."""
+"""(total, usable), in bytes."""
 
 
 class DiskSpace:
@@ -22,7 +22,7 @@ class DiskSpace:
         self._asked: dict[str, asyncio.Future[Space]] = {}
 
     async def of(self, paths: Iterable[str]) -> dict[str, Space]:
-        """Returns the space of the directories whose disks answer. A disk that has not answered yet is not asked
+        """Returns the space of the directories whose disks respond. A disk with a pending query is not queried
         again."""
         for path in paths:
             requested = self._asked.get(path)

@@ -1,14 +1,14 @@
-"""Where partitions end that other brokers lead: from there the lag is counted of groups that this node coordinates.
+"""Fetches the high watermarks of partitions that other brokers lead, to compute the lag of local groups.
 
-A replica in sync here knows the high watermark as of its last fetch. For the rest the leaders are asked, by ListOffsets
-and as a consumer would. What that may cost is bounded, however often the page is asked for and whatever they do:
+A local in-sync replica knows the high watermark as of its last fetch. For other partitions, the leaders get a
+consumer-style ListOffsets request. The cost is bounded, regardless of the scrape rate and the leaders' behaviour:
 
-    an answer          counts for FRESH_S: scrapes that follow each other closely ask once
-    a request          PARTITIONS_AT_ONCE, which a leader answers at a stretch; one at a time to each
-    a page             waits for WAIT_S at most, for all leaders at once
-    a silent leader    is left alone for AGAIN_S; one that refuses connections costs nothing
+    a response         is cached for FRESH_S, so that scrapes in quick succession share it
+    a request          has at most PARTITIONS_AT_ONCE, which a leader handles without yielding; one at a time per leader
+    a scrape           waits at most WAIT_S for all leaders together
+    a silent leader    is skipped for AGAIN_S; one that refuses connections costs nothing
 
-What cannot be learnt is left out. Counterpart: kafka_exporter, which asks in the same way for all partitions.
+Unknown offsets are omitted. Counterpart: kafka_exporter, which queries all partitions this way.
 """
 
 from __future__ import annotations
@@ -53,17 +53,16 @@ def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapp
 
 
 class EndOffsets:
-    """The ends of partitions that others lead, kept from one page to the next."""
+    """The high watermarks of remote partitions, cached between scrapes."""
 
     def __init__(self, replicas: ReplicaManager, clock: Clock) -> None:
         self._replicas = replicas
         self._clock = clock
         self._leaders: dict[int, _Leader] = {}
-        """The brokers that the last page asked, by id."""
+        """The brokers that the last scrape queried, by id."""
 
     async def of(self, partitions: Partitions, image: MetadataImage, slices: Slices) -> Ends:
-        """Returns the ends of partitions that others lead, as far as they are known. There may be more than was asked
-        for."""
+        """Returns the known high watermarks of remote partitions, possibly more than were requested."""
         own_id = self._replicas.fetchers.settings.broker_id
         ends: defaultdict[str, dict[int, int]] = defaultdict(dict)
         led: defaultdict[int, defaultdict[str, set[int]]] = defaultdict(lambda: defaultdict(set))
@@ -88,7 +87,7 @@ class EndOffsets:
         return ends
 
     async def _ask(self, led: Mapping[int, Partitions]) -> None:
-        """Asks the leaders. `led` says which partitions each of them leads."""
+        """Queries the leaders. `led` has the partitions of each."""
         endpoints = {leader_id: self._replicas.fetchers.endpoint_of(leader_id) for leader_id in led}
         for leader_id, leader in list(self._leaders.items()):
             if endpoints.get(leader_id) != leader.endpoint:
@@ -107,7 +106,7 @@ class EndOffsets:
 
 
 class _Leader:
-    """Another broker, and what it said last."""
+    """Another broker, with its last results."""
 
     def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock) -> None:
         self.endpoint = endpoint
@@ -118,7 +117,7 @@ class _Leader:
         self._log_throttle = LogThrottle(TOLD_AGAIN_S)
 
     async def ask(self, partitions: Partitions) -> None:
-        """Asks the broker for the ends that are not known, or not any more."""
+        """Requests the high watermarks that are unknown or stale."""
         now_s = self._clock.monotonic()
         if now_s >= self._stale_at_s:
             self.ends, self._stale_at_s = {}, now_s + FRESH_S

@@ -1,10 +1,8 @@
-"""The paths of metrics.port: `/metrics`, `/healthz`, `/readyz`, `/diagnosis`. Answers from the moment the node has its
-directories.
+"""The routes of `metrics.port`, which are served as soon as the node has opened its directories.
 
-What a page needs, prometheus_client above all, is imported with the first scrape, off the loop. `/healthz` says that
-the process is alive and its loop turns; `/readyz` whether this node serves its clients; `/diagnosis` what commands that
-look for a fault cannot learn by Kafka's protocol.
-Counterpart: the JMX exporter's agent; the health endpoints are those that Kubernetes probes are used to.
+`/metrics` imports its dependencies on the first scrape, off the event loop. `/healthz` reports that the process and its
+event loop are alive, `/readyz` whether the node serves clients, and `/diagnosis` has facts for the diagnostic commands.
+Counterpart: the JMX exporter's agent; the health routes follow Kubernetes conventions.
 """
 
 from __future__ import annotations
@@ -55,14 +53,15 @@ class MetricsListener:
 
     @property
     def port(self) -> int:
-        """The port that the page is served on; -1 while nothing listens."""
+        """The listening port; -1 if there is none."""
         return int(self._bound[0].getsockname()[1]) if self._bound else -1
 
     async def start(self) -> None:
-        """Begins to listen.
+        """Starts listening.
 
-        A port that is taken stops the start only if it was asked for. Otherwise a second node on a host would need a
-        setting that Apache Kafka does not know."""
+        A port in use is fatal only if it was configured explicitly. Otherwise a second node on a host would need a
+        setting that Apache Kafka does not have.
+        """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:
             return

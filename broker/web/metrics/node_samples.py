@@ -1,9 +1,8 @@
-"""Makes the samples of a page from a running node: from what its parts have counted, and from their present state.
+"""Collects the samples of a scrape from a running node's counters and state.
 
-This file has the order of the page, the process and the broker; the others are `quorum_samples.py`,
-`request_samples.py`, `client_samples.py`, `partition_samples.py`, `cleaner_samples.py` and `coordinator_samples.py`. A
-controller without the role of a broker has samples of its process, the quorum, the cluster and its requests only.
-Counterpart: the MBeans of Apache Kafka; kafka_exporter.
+This module defines the order of collection and has the process and broker metrics; the other `*_samples.py` have the
+rest. A controller-only node reports just its process, the quorum, the cluster and its requests. Counterpart: Apache
+Kafka's MBeans; kafka_exporter.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ class NodeSamples:
             self._end_offsets.close()
 
     async def page(self) -> tuple[list[bytes], float]:
-        """Returns the page in blocks, and for how long the loop was kept from other work for it."""
+        """Returns the page in blocks, and the event loop time spent on it."""
         spaces = await self._disk_space.of(self._node.directories.directories)
         samples, slices = Samples(aliases=self._aliases), Slices(self._clock, thread_cpu_s)
         await self._gather(samples, slices, spaces)
@@ -64,7 +63,8 @@ class NodeSamples:
         return blocks, slices.worked_s
 
     async def _gather(self, samples: Samples, slices: Slices, spaces: Mapping[str, Space]) -> None:
-        """Fills the page. What grows with the cluster comes last, so that only of that something may have no room."""
+        """Fills the page. Metrics that grow with the cluster come last, so that only they can be dropped at the size
+        limit."""
         node, earlier = self._node, self._earlier
         earlier.now_s = self._clock.monotonic()
         self._process_samples(samples)

@@ -1,9 +1,9 @@
-"""The page that Prometheus reads: written in slices, so that nothing else waits for it, and never copied as a whole.
+"""Renders the Prometheus page in time slices, without ever copying it as a whole.
 
-Samples become text soon, because ten thousand partitions have some hundred thousand. The lines of
-a metric are joined every few hundred, and handed to the socket as these blocks. A metric's further names
-(`aliases.py`) get the same lines. A slice works for a few milliseconds and then leaves the loop to others for as
-long. What a page may hold is bounded: samples beyond that are left out and counted.
+Samples become text early, because 10,000 partitions have several hundred thousand. A metric's lines are joined into
+blocks of a few hundred, which are written to the socket as they are. Aliases (`aliases.py`) reuse the same lines. Each
+slice works for a few milliseconds and then yields for as long. Samples beyond the page's size limit are dropped and
+counted.
 """
 
 from __future__ import annotations
@@ -28,23 +28,22 @@ LINES_PER_BLOCK: Final = 500
 ROWS_PER_BLOCK: Final = 250
 
 ALL_TOPICS: Final = ""
-"""Stands in place of a topic, in the series for all topics together."""
+"""The topic label of the series for all topics together."""
 
 _HISTOGRAM_STEP: Final = 8
-"""Prometheus sees one of so many buckets: their bounds grow by factors of 4.3, from 10 us on."""
+"""Every nth bucket is exposed, so the bounds grow by a factor of 4.3, starting at 10 us."""
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
 
 Aliases = Mapping[str, Sequence[Alias]]
-"""The further names of each metric, by its name in the table."""
+"""The aliases of each metric, by its name in the table."""
 
 
 class Slices:
-    """Tells when it is time to let others run."""
+    """Yields to the event loop at regular intervals."""
 
     def __init__(self, clock: Clock, cpu_s: Callable[[], float]) -> None:
-        """`cpu_s` returns the processor time of this thread. Work is counted by it, so that a busy host does not make a
-        page seem dearer."""
+        """`cpu_s` returns this thread's CPU time, so that a busy host does not inflate the measured cost."""
         self._clock = clock
         self._cpu_s = cpu_s
         self.worked_s = 0.0
@@ -54,12 +53,12 @@ class Slices:
         self._begun_s, self._begun_cpu_s = self._clock.monotonic(), self._cpu_s()
 
     async def pause(self) -> None:
-        """Lets others run if it is time. It has to be called between small steps of work."""
+        """Yields if the slice is used up. Call it between small steps of work."""
         if self._clock.monotonic() - self._begun_s >= SLICE_S:
             await self.wait_for(asyncio.sleep(SLICE_S))
 
     async def wait_for(self, others: Awaitable[T]) -> T:
-        """Waits for others. What they do meanwhile is no work of the page."""
+        """Waits without counting the time as work on the page."""
         self.end()
         result = await others
         self._begin()
@@ -70,7 +69,7 @@ class Slices:
 
 
 class Samples:
-    """What the page will say, by metric. It can only say what the table knows."""
+    """The samples of one page, by metric. Only metrics in the table can be added."""
 
     def __init__(self, free_bytes: int = PAGE_BYTES_MAX, aliases: Aliases | None = None) -> None:
         aliases = aliases or {}
@@ -82,8 +81,9 @@ class Samples:
     def add(self, name: str, value: float, *labels: str) -> None:
         """Adds a sample.
 
-        `labels` are in the order of the table. For a histogram, the last one says what the sample is: the upper end of
-        a bucket, `_count` or `_sum`."""
+        `labels` are in the order of the table. For a histogram, the last one identifies the sample: a bucket's upper
+        bound, `_count` or `_sum`.
+        """
         family = self._families[name]
         self._add(family, f"{family.head(labels)} {text_of(value)}\n", is_bounded=bool(labels))
 
@@ -92,7 +92,7 @@ class Samples:
         return Columns(self, [self._families[name] for name in names])
 
     def _add(self, family: _Family, line: str, *, is_bounded: bool) -> None:
-        """Adds a line, if there is room. A sample without labels always has room."""
+        """Adds a line if the size limit allows it. Samples without labels are always added."""
         if is_bounded:
             size = (len(line) + family.name_size) * family.name_count
             if size > self._free_bytes:
@@ -109,7 +109,7 @@ class Samples:
 
 
 class Columns:
-    """Several metrics that have the same labels. Each has a sample wherever one of them has any."""
+    """Several metrics with the same labels. Each row has a value for all of them."""
 
     def __init__(self, samples: Samples, families: Sequence[_Family]) -> None:
         self._samples = samples
@@ -121,9 +121,9 @@ class Columns:
         samples._tables.append(self)
 
     def add(self, labels: str, values: Sequence[int]) -> None:
-        """Adds a row. `labels` are written as `labels_text` does it."""
+        """Adds a row. `labels` is in the format of `labels_text`."""
         samples = self._samples
-        # A number and what is around it: as long as a large offset.
+        # Estimate each value and its separators at the length of a large offset.
         size = self._names_size + (len(labels) + 8) * self._name_count
         if size > samples._free_bytes:
             samples.dropped += self._name_count
@@ -135,7 +135,7 @@ class Columns:
             self.fold()
 
     def fold(self) -> None:
-        """Makes lines of the rows, column by column. Most columns have few different values."""
+        """Renders the rows column by column. Most columns have few distinct values."""
         if not self._rows:
             return
         for family, column in zip(self._families, zip(*self._rows, strict=True), strict=True):
@@ -147,7 +147,7 @@ class Columns:
 
 
 class _Family:
-    """The lines of a metric without its name, so that each of its names can be put in front."""
+    """The lines of a metric without its name, so that each alias can be prepended."""
 
     __slots__ = ("_blocks", "_metric", "_names", "lines", "name_count", "name_size")
 
@@ -160,7 +160,7 @@ class _Family:
         self.name_size = sum(len(each.name) for each in self._names) // self.name_count
 
     def head(self, labels: Sequence[str]) -> str:
-        """Returns what stands between the name and the value."""
+        """Returns the text between the name and the value."""
         metric = self._metric
         if metric.type == "histogram":
             *labels, part = labels
@@ -182,7 +182,7 @@ class _Family:
             if not (each.of_topics and each.of_all_topics):
                 lines = [line for line in lines if line.startswith("{") is each.of_topics]
             if lines:
-                # A label may be no valid text, such as a path with half a character. The page has the rest of it.
+                # A label may not be valid Unicode, such as a path with a truncated character. The rest of it is kept.
                 blocks.append((each.name + each.name.join(lines)).encode("utf-8", "replace"))
         self.lines.clear()
 
@@ -204,12 +204,12 @@ def labels_text(names: Sequence[str], values: Sequence[str]) -> str:
 
 
 def partition_labels(names: Sequence[str], values: Sequence[str]) -> Callable[[int], str]:
-    """Returns a function that writes these labels, and a partition behind them."""
+    """Returns a function that formats these labels followed by a partition."""
     return (labels_text(names, values)[:-1].replace("%", "%%") + ',partition="%d"}').__mod__
 
 
 def _label_value(text: str) -> str:
-    """Returns a label's value, escaped: whatever users call their things, it stays one value."""
+    """Escapes a label value, so that a user-chosen name cannot inject labels or lines."""
     if '"' in text or "\\" in text or "\n" in text:
         return _escape(text).replace('"', '\\"')
     return text
@@ -221,7 +221,7 @@ def _escape(text: str) -> str:
 
 def text_of(value: float) -> str:
     if isinstance(value, int):
-        return str(int(value))  # a truth is 1 or 0
+        return str(int(value))  # a bool becomes 1 or 0
     if math.isfinite(value):
         return repr(value)
     return "NaN" if value != value else "+Inf" if value > 0 else "-Inf"

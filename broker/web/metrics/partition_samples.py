@@ -1,7 +1,7 @@
-"""What a page says of topics, replicas and the cluster's partitions: the tables that grow with the cluster.
+"""Metrics of topics, replicas and the cluster's partitions, whose number grows with the cluster.
 
-Read in slices, from lists made at the beginning, for what they come from may change in between. The labels of a
-partition are written once for all of its lines.
+They are read in time slices from copied lists, because the sources may change in between. A partition's labels are
+formatted once for all its lines.
 """
 
 from __future__ import annotations
@@ -175,7 +175,8 @@ def _moves(registration: PartitionRegistration | None) -> bool:
 async def cluster_samples(samples: Samples, slices: Slices, image: MetadataImage, *, is_broker: bool) -> None:
     """Adds the samples of the whole cluster.
 
-    The page of a broker also has what kafka_exporter asks brokers for."""
+    The page of a broker also has kafka_exporter's metrics.
+    """
     brokers = image.cluster.brokers.values()
     fenced = sum(broker.fenced for broker in brokers)
     columns = samples.columns(_REGISTRATION_METRICS)

@@ -1,4 +1,4 @@
-"""What a page says of the metadata quorum and its controller, as this node sees them."""
+"""Metrics of the metadata quorum and the controller, as seen by this node."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What was so in the last minutes, from counters that only grow: the page remembers what they said on earlier scrapes.
+"""Recent rates, maxima and quantiles, derived from monotonic counters and their values at earlier scrapes.
 
-So whoever counts need not know of windows, and a node that nobody scrapes keeps nothing. Counterpart: the decaying
+So the counting code needs no windows, and a node that is never scraped keeps no history. Counterpart: the decaying
 samples of Yammer's histograms, the windows of Kafka's rates.
 """
 
@@ -18,11 +18,11 @@ RATE_WINDOW_S: Final = 60.0
 QUANTILE_WINDOW_S: Final = 300.0
 _QUANTILES: Final = tuple(float(text) for text in QUANTILES)
 _BETWEEN_S: Final = 15.0
-"""At least so much time lies between two values that are remembered, however frequent scrapes are."""
+"""The minimum interval between stored values, regardless of the scrape rate."""
 
 
 class RecentRate:
-    """How fast a number grew, a second."""
+    """The growth of a counter per second."""
 
     __slots__ = ("_seen",)
 
@@ -30,7 +30,7 @@ class RecentRate:
         self._seen: deque[tuple[float, float]] = deque()
 
     def update(self, now_s: float, value: float) -> float:
-        """Returns the growth a second since about a minute ago, or since the first look."""
+        """Returns the growth per second over about the last minute, or since the first scrape."""
         seen = self._seen
         while len(seen) > 1 and seen[1][0] <= now_s - RATE_WINDOW_S:
             seen.popleft()
@@ -41,7 +41,7 @@ class RecentRate:
 
 
 class RecentMax:
-    """The largest value of the last minute, from what was the largest between two looks."""
+    """The maximum of the last minute, from the maxima between scrapes."""
 
     __slots__ = ("_seen",)
 
@@ -53,7 +53,7 @@ class RecentMax:
         while seen and seen[0][0] <= now_s - RATE_WINDOW_S:
             seen.popleft()
         while seen and seen[-1][1] <= value:
-            seen.pop()  # it is never the largest again
+            seen.pop()  # it can never be the maximum again
         seen.append((now_s, value))
         return seen[0][1]
 
@@ -67,7 +67,7 @@ class RecentDurations:
         self._seen: deque[tuple[float, list[int]]] = deque()
 
     def update(self, now_s: float, durations: DurationHistogram, quantiles: Sequence[float]) -> list[float]:
-        """Returns the quantiles in seconds; not a number where there were no durations."""
+        """Returns the quantiles in seconds; NaN if there were no durations."""
         seen = self._seen
         while len(seen) > 1 and seen[1][0] <= now_s - QUANTILE_WINDOW_S:
             seen.popleft()
@@ -76,7 +76,7 @@ class RecentDurations:
             before = seen[0][1]
             recent = [count - earlier for count, earlier in zip(counts, before, strict=True)]
         else:
-            recent = counts  # the first look: all since the start
+            recent = counts  # the first scrape covers the time since the start
             seen.append((now_s - _BETWEEN_S, [0] * len(counts)))
         if now_s - seen[-1][0] >= _BETWEEN_S:
             seen.append((now_s, list(counts)))
@@ -84,7 +84,7 @@ class RecentDurations:
 
 
 def quantile_of(counts: Sequence[int], quantile: float) -> float:
-    """Returns a quantile. It lies in the bucket of its rank, as far in as its rank is."""
+    """Returns a quantile, interpolated within its bucket."""
     total = sum(counts)
     if not total:
         return float("nan")
@@ -101,17 +101,17 @@ def quantile_of(counts: Sequence[int], quantile: float) -> float:
 
 
 class ScrapeHistory:
-    """What earlier pages said, for the rates and quantiles of this one."""
+    """The values of earlier scrapes, for rates and quantiles."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
-        """When this page was begun."""
+        """When the current scrape began."""
         self._rates: defaultdict[str, RecentRate] = defaultdict(RecentRate)
         self._durations: defaultdict[tuple[str, str], RecentDurations] = defaultdict(RecentDurations)
         self._maxima: defaultdict[str, RecentMax] = defaultdict(RecentMax)
 
     def rate(self, name: str, value: float) -> float:
-        """Returns how fast a counter grew in the last minute, a second."""
+        """Returns a counter's growth per second over the last minute."""
         return self._rates[name].update(self.now_s, value)
 
     def maximum(self, name: str, value: float) -> float:
@@ -121,7 +121,7 @@ class ScrapeHistory:
     def add_quantiles(
         self, samples: Samples, name: str, durations: DurationHistogram, count: int, *labels: str
     ) -> None:
-        """Adds the quantiles of the last minutes, in milliseconds, and how many there were since the start."""
+        """Adds the recent quantiles in milliseconds, and the total count."""
         values = self._durations[name, "".join(labels)].update(self.now_s, durations, _QUANTILES)
         for text, value in zip(QUANTILES, values, strict=True):
             samples.add(name, value * 1000, *labels, text)

@@ -1,4 +1,4 @@
-"""What a page says of connections, and of the requests that came over them."""
+"""Metrics of connections and requests."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from broker.node.node import Node
 
 NETWORK_PROCESSOR: Final = "0"
-"""The number of the network processor. There is one event loop, and so one of these."""
+"""The id of the only network processor, which is the event loop."""
 
 _TIMES: Final = (("total", "totaltimems"), ("queue", "requestqueuetimems"), ("local", "localtimems"))
 _RESPONSE_TIMES: Final = (("response_queue", "responsequeuetimems"), ("response_send", "responsesendtimems"))
@@ -30,7 +30,7 @@ _PURGATORIES: Final = (
     ("Rebalance", "JoinGroup"),
     ("ShareFetch", "ShareFetch"),
 )
-"""(what Kafka calls the wait, the API whose requests wait)"""
+"""(Kafka's name of the purgatory, the API whose requests wait in it)"""
 
 
 async def connection_samples(
@@ -114,7 +114,7 @@ async def request_samples(node: Node, samples: Samples, slices: Slices, earlier:
 
 
 def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, all_stats: list[RequestStats]) -> None:
-    """Adds the samples of an API, if it was asked for at least once, as in Kafka."""
+    """Adds an API's samples if it has had a request, as in Kafka."""
     prefix = "kafka_network_requestmetrics_"
     versions = [sum(counts) for counts in zip(*(stats.by_version for stats in all_stats), strict=True)]
     if not any(versions):
@@ -141,7 +141,7 @@ def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, a
 
 
 def _pauses(all_stats: list[RequestStats], requests: int) -> DurationHistogram:
-    """Returns for how long clients had to pause after these requests, most of which count as no time at all."""
+    """Returns the throttle times of these requests, with zero for the unthrottled ones."""
     throttled = [stats.throttled for stats in all_stats if stats.throttled is not None]
     pauses = _sum([DurationHistogram(), *throttled])
     pauses.counts[0] += requests - pauses.count

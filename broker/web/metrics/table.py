@@ -1,11 +1,11 @@
-"""THE table of metrics: every series of the page, under the name that dashboards know it by.
+"""The table of all metrics, under the names that dashboards use.
 
 A metric is two lines: `name | type | labels | Kafka's own name, or its origin`, and below it, indented, the help text,
 which must make sense by itself. `topic?` is a label that the series for all topics together does not have. A test
 compares this table with the page of a running node.
 
 The names of Kafka's own metrics are those that the JMX exporter's customary rules for Kafka make of its MBeans:
-`kafka.GROUP:type=TYPE,name=NAME` becomes `kafka_group_type_name`; what ends in PerSec is a counter that ends in
+`kafka.GROUP:type=TYPE,name=NAME` becomes `kafka_group_type_name`; a name ending in PerSec becomes a counter ending in
 `_total`; a Percent becomes `_percent`; a histogram becomes a gauge with a label `quantile`, and a count. Those of lag
 and offsets are kafka_exporter's. Where versions of Kafka or of the rules differ, one name is given.
 """
