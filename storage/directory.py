@@ -1,5 +1,6 @@
 """The log directories of a node: what is in them, who may use them, and what happens when one fails.
 
+    .reserve                                              space for a full disk; see disk_space.py
     meta.properties, .lock, .kafka_cleanshutdown          whose directory this is, who has it, how it was left
     recovery-point-offset-checkpoint, log-start-offset-checkpoint, replication-offset-checkpoint,
     cleaner-offset-checkpoint
@@ -23,7 +24,8 @@ import errno
 import logging
 import os
 import posixpath
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from types import MappingProxyType
 
 from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
@@ -46,6 +48,7 @@ from storage.directory_names import (
     marked_name,
     parse_name,
 )
+from storage.disk_space import DiskSpace
 from storage.failures import CorruptLogError, TransientStorageError, explain, storage_error
 from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
@@ -78,12 +81,17 @@ class LogDirectories:
         paths: Sequence[str],
         *,
         settings: LogSettings | None = None,
+        spaces: Mapping[str, DiskSpace] = MappingProxyType({}),
         new_uuid: Callable[[], Uuid],
     ) -> None:
+        """`spaces` has the directories that reserve disk space, by path."""
         self._files = files
         self._settings = LogSettings(OpenSegments()) if settings is None else settings
         self._new_uuid = new_uuid
-        self.directories = {path: LogDirectory(path) for path in (posixpath.normpath(path) for path in paths)}
+        self.directories = {
+            path: LogDirectory(path, spaces.get(path) or DiskSpace(files, path))
+            for path in map(posixpath.normpath, paths)
+        }
         if len(self.directories) < len(paths):
             raise DirectoryError(f"a directory is named twice in log.dirs: {', '.join(paths)}")
         self.logs: dict[TopicPartition, Log] = {}
@@ -170,8 +178,11 @@ class LogDirectories:
         return self.directories[log.log_dir]
 
     def disk_usage(self, path: str) -> tuple[int, int]:
-        """Return how many bytes the volume has, and how many of them are left to us. This may wait for the disk."""
-        return self._files.disk_usage(path)
+        """Return how many bytes the volume has, and how many of them are left to us: none if the directory
+        rejects records. This may wait for the disk."""
+        space = self.directories[path].space
+        total, free = space.measure()
+        return total, 0 if space.is_full else free
 
     def release_locks(self) -> None:
         for directory in self.directories.values():
@@ -326,7 +337,7 @@ class LogDirectories:
         elif isinstance(failure, TransientStorageError):
             if not directory.is_loaded:
                 raise DirectoryError(f"{topic_partition} cannot be opened: {failure}")
-            logger.error("%s cannot be created: %s", topic_partition, failure)
+            logger.debug("%s cannot be created: %s", topic_partition, failure)  # The caller logs it, and tries again.
         elif isinstance(failure, StorageError):
             if directory.is_online:
                 self.fail(directory.path, failure)
@@ -517,8 +528,12 @@ class LogDirectories:
     def take_deletions(self, now_ms: int) -> Generator[None, None, list[Callable[[], None]]]:
         """Find out what has to be removed by now, and yield wherever that may be interrupted. Returns removals of files
         and directories. Each is to be called on an executor."""
-        due = [each for each in self._to_remove if each.due_ms <= now_ms]
-        self._to_remove = [each for each in self._to_remove if each.due_ms > now_ms]
+        full = {directory.path for directory in self.online if directory.space.is_low}
+        waiting, self._to_remove = self._to_remove, []
+        due: list[Deletion] = []
+        for each in waiting:
+            is_due = each.due_ms <= now_ms or posixpath.dirname(each.paths[0]) in full
+            (due if is_due else self._to_remove).append(each)
         revoke_files(file for each in due for file in each.open_files)
         yield
         jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for each in due for path in each.paths]

@@ -17,6 +17,7 @@ from protocol.ids import TopicPartition, Uuid
 from storage import checkpoints
 from storage.checkpoints import MetaProperties
 from storage.directory_names import DirectoryKind, DirectoryName
+from storage.disk_space import DiskSpace
 from storage.failures import CorruptLogError, storage_error
 from storage.files import Files, Lock
 from storage.log import Log, remove_files
@@ -39,8 +40,9 @@ class LogSettings(NamedTuple):
 class LogDirectory:
     """One of the directories in log.dirs."""
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, space: DiskSpace) -> None:
         self.path = path
+        self.space = space
         self.meta_properties: MetaProperties | None = None
         self.lock: Lock | None = None
         self.failure: StorageError | None = None
@@ -237,6 +239,7 @@ class LoadJob:
             is_parent_synced=self._is_old,
             topic_id=self._topic_id,
             open_segments=settings.open_segments,
+            space=self.directory.space,
             randrange=settings.randrange,
             max_transaction_timeout_ms=settings.max_transaction_timeout_ms,
         )

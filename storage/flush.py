@@ -15,11 +15,13 @@ from __future__ import annotations
 
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import TypeVar
 
 from protocol.errors import StorageError
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs
+from storage.failures import DISK_FULL, storage_error
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
 from storage.log_setup import topic_id_path
@@ -77,7 +79,8 @@ class FlushJob:
             self._left_out.update(segments)
 
     def run(self) -> None:
-        """Sync everything. Raises StorageError if anything could not be synced."""
+        """Sync everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
+        that is written whole found no space."""
         try:
             self._run()
         except OSError as e:
@@ -88,7 +91,8 @@ class FlushJob:
         files = self._files
         if self._leader_epochs is not None:
             path = f"{self._directory}/{LEADER_EPOCH_CHECKPOINT}"
-            _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
+            with self._rewriting():
+                _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
         if self._sync_removals:
             # A segment that was truncated away must not come back beside what took its place.
             _unless_gone(files.sync_dir, self._directory)
@@ -111,8 +115,19 @@ class FlushJob:
             if segment in self._left_out:
                 return
             if segment.awaits_seal:
-                segment.write_indexes()
+                with self._rewriting():
+                    segment.write_indexes()
         segment.sync_indexes()
+
+    @contextmanager
+    def _rewriting(self) -> Iterator[None]:
+        """The next flush writes these files again from memory, so a full disk loses nothing here."""
+        try:
+            yield
+        except OSError as e:
+            if e.errno not in DISK_FULL:
+                raise
+            raise storage_error(self._log_dir, e, f"syncing {self._directory}") from e
 
 
 class UnsyncedChanges:
@@ -201,6 +216,10 @@ class UnsyncedChanges:
         self.rolled_segments = [each for each in self.rolled_segments if each not in deleted]
         if self._job is not None:
             self._job.leave_out(deleted)
+
+    def postpone_flush(self, job: FlushJob) -> None:
+        if job is self._job:
+            self.discard_flush()
 
     def discard_flush(self) -> None:
         """Forget the job under way, because the log is about to lose some of what the job syncs. The next flush writes

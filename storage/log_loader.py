@@ -15,6 +15,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from storage.batch_search import end_of_batches
+from storage.failures import DISK_FULL
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import segment_files, tidy
@@ -262,7 +263,7 @@ class LogLoader:
                     segments[number].awaits_seal = True  # Its batches may not be on disk even now.
                 else:
                     segments[number].seal()
-                self._producer_state.take_snapshot(sync=False)
+                self._snapshot_producers()
         if self._log_start_offset <= next_offset < self._recovery_point:
             logger.error(
                 "%s ends at %d, before its recovery point %d: synced data is missing",
@@ -300,7 +301,15 @@ class LogLoader:
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
         if state.map_end_offset < end_offset:
             replay_segments(state, segments, end_offset)
-        state.take_snapshot(sync=False)
+        self._snapshot_producers()
+
+    def _snapshot_producers(self) -> None:
+        """A snapshot only shortens the next start, so a full disk is no reason to fail this one."""
+        try:
+            self._producer_state.take_snapshot(sync=False)
+        except OSError as e:
+            if e.errno not in DISK_FULL:
+                raise
 
 
 def _end_of(segment: Segment, position: int) -> tuple[int, int]:

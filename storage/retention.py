@@ -3,8 +3,8 @@
 Three rules, one after the other: below the log start offset (whatever the policy), then, with the policy `delete`,
 beyond retention.bytes and beyond retention.ms. Time goes by the largest timestamp in a segment, and only without any by
 the file's modification time, so a record from the future keeps its segment, and all behind it, alive (KAFKA-18929). The
-active segment goes too, if it is not empty; the log then begins a new one first. Kafka's counterpart:
-UnifiedLog.deleteOldSegments.
+active segment goes too, if it is not empty; the log then begins a new one first. By the first rule it goes only on a
+full disk. Kafka's counterpart: UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations
@@ -32,13 +32,16 @@ def count_deletable(
     high_watermark: int,
     log_end_offset: int,
     now_ms: int,
+    is_disk_full: bool = False,
 ) -> int:
     """Return how many of the first segments may be deleted. This may read time indexes, and works on any thread."""
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
         return _count_prefix(rest, rule, high_watermark, log_end_offset)
 
-    count = count_prefix(segments, _below_log_start(log_start_offset))
+    count = count_prefix(
+        segments, _below_log_start(log_start_offset, is_disk_full and log_start_offset >= log_end_offset)
+    )
     if config.deletes_old_segments and config.retention_bytes >= 0:
         rest = segments[count:]
         excess_bytes = sum(segment.size for segment in rest) - config.retention_bytes
@@ -57,14 +60,17 @@ def _count_prefix(segments: Sequence[Segment], rule: Rule, high_watermark: int, 
     return len(segments)
 
 
-def _below_log_start(log_start_offset: int) -> Rule:
-    return lambda segment, following: following is not None and following.base_offset <= log_start_offset
+def _below_log_start(log_start_offset: int, includes_active: bool) -> Rule:
+    return lambda segment, following: (
+        includes_active if following is None else following.base_offset <= log_start_offset
+    )
 
 
 def _older_than(retention_ms: int, now_ms: int) -> Rule:
     def is_old(segment: Segment, following: Segment | None) -> bool:
         timestamp = segment.largest_timestamp()
-        if timestamp > now_ms + _CLOCKS_APART_MS:
+        if timestamp > now_ms + _CLOCKS_APART_MS and not segment.is_future_logged:
+            segment.is_future_logged = True
             logger.warning("%r has timestamps of the future (%d) and cannot expire", segment, timestamp)
         return now_ms - timestamp > retention_ms
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from broker.controller import leadership
@@ -36,6 +37,8 @@ class TaskIntervals(NamedTuple):
     leader_imbalance_check_interval_s: float | None = 300.0
     unclean_election_interval_s: float | None = 300.0
     token_check_interval_s: float | None = None
+    is_disk_full: Callable[[], bool] = lambda: False
+    """NoOpRecords pause while this holds: they would use up the disk's reserve within days."""
 
 
 class PeriodicTasks:
@@ -141,6 +144,9 @@ class PeriodicTasks:
             yield from self._remove_expired_tokens(now_s)
         idle = self._timing.max_idle_interval_s
         if idle is not None and now_s >= self._last_append_s + idle:
+            if self._timing.is_disk_full():
+                self._last_append_s = now_s
+                return
             yield from self._controller.append(ControllerResult([(NoOpRecord(), 0)], None), "nothing else was written")
 
     def _remove_expired_tokens(self, now_s: float) -> Steps[None]:

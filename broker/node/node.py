@@ -38,6 +38,7 @@ from broker.metadata.registrations import Endpoint as RegisteredEndpoint
 from broker.metadata.unsupported import UnsupportedMetadataError, UnsupportedMetadataPublisher, level_refusals
 from broker.network.server.listeners import Server
 from broker.node.broker_role import STOP_GRACE_S, BrokerRole
+from broker.node.disk_monitor import DiskMonitor
 from broker.node.lost_metadata import problem_with_unknown_topics
 from broker.node.migrated_identity import MigratedIdentity
 from broker.node.node_listeners import NodeListeners, server_limits
@@ -140,9 +141,12 @@ class Node:
 
     async def _start(self) -> None:
         self._logs = NodeLogs(self._config, self._environment)
-        self.directories = self._logs.directories
+        self.directories, self._environment = self._logs.directories, self._logs.environment
         self._down.push_async_callback(self._close_logs)
         await self._logs.open(self._down)
+        disk_monitor = DiskMonitor(self._logs.spaces.values(), self._environment.clock, self._environment.executor)
+        self._down.push_async_callback(disk_monitor.stop)
+        await disk_monitor.start()
         self._down.callback(self.listeners.close)
         self.security = self._given_security or NodeSecurity(
             self._config, self._environment, lambda: self.quorum.cache.image
@@ -162,6 +166,7 @@ class Node:
             self._on_fault,
             self.security.to_controllers,
             new_authorizer(self._config),
+            self._logs.spaces[self._config.metadata_log_dir],
         )
         self._down.push_async_callback(self._stop_controller_server)
         self._down.push_async_callback(self.quorum.close)

@@ -19,8 +19,10 @@ from broker.node.formatting import METADATA_DIRECTORY
 from config.node_config import NodeConfig
 from protocol.ids import Uuid
 from storage.directory import CloseJob, DirectoryError, LoadJob, LogDirectories, LogSettings
+from storage.disk_space import DiskSpace
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
+from storage.reserving_files import with_reserves
 
 _logger = logging.getLogger("broker.node.node")
 
@@ -32,7 +34,10 @@ NO_EPOCH: Final = -1
 class NodeLogs:
     def __init__(self, config: NodeConfig, environment: Environment) -> None:
         self._config = config
-        self._environment = environment
+        paths = [*(config.log_dirs if config.is_broker else ()), config.metadata_log_dir]
+        self.spaces = {path: DiskSpace(environment.files, path, config.barnabas_disk_reserved_bytes) for path in paths}
+        self.environment = environment = environment._replace(files=with_reserves(environment.files, self.spaces))
+        """The environment for all parts that write to these directories."""
         self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_file_limit)
         settings = LogSettings(
             self._open_segments,
@@ -40,7 +45,7 @@ class NodeLogs:
             max_transaction_timeout_ms=config.transaction_max_timeout_ms,
         )
         self.directories = LogDirectories(
-            environment.files, config.log_dirs, settings=settings, new_uuid=environment.random.uuid
+            environment.files, config.log_dirs, settings=settings, spaces=self.spaces, new_uuid=environment.random.uuid
         )
         self._metadata_directories = self.directories
         """Differs from `directories` if metadata.log.dir is not in log.dirs."""
@@ -51,7 +56,7 @@ class NodeLogs:
 
     async def open(self, down: AsyncExitStack) -> None:
         """Locks the directories and reads their identity. `down` releases the locks that `close` does not cover."""
-        config, environment = self._config, self._environment
+        config, environment = self._config, self.environment
         await environment.executor.run(self.directories.open)
         self.cluster_id = self.directories.verify_identity(None, config.node_id)
         if config.metadata_log_dir not in self.directories.directories:
@@ -76,7 +81,7 @@ class NodeLogs:
         metadata_log_dir = self._config.metadata_log_dir
         for directory in self.directories.online:
             elsewhere = directory.file(METADATA_DIRECTORY)
-            if directory.path != metadata_log_dir and self._environment.files.is_dir(elsewhere):
+            if directory.path != metadata_log_dir and self.environment.files.is_dir(elsewhere):
                 raise DirectoryError(
                     f"the metadata log of this node should lie in {metadata_log_dir} (metadata.log.dir, else the first "
                     f"of log.dirs), but there is {elsewhere}"
@@ -91,7 +96,7 @@ class NodeLogs:
     async def load(self, config_of: Callable[[str], LogConfig], threads: int) -> None:
         """Opens the logs of all partitions, and recovers those that were not left cleanly. `threads` work on each
         directory."""
-        clock, executor, directories = self._environment.clock, self._environment.executor, self.directories
+        clock, executor, directories = self.environment.clock, self.environment.executor, self.directories
         now_ms, started_s = clock.wall_ms(), clock.monotonic()
         jobs = await executor.run(directories.begin_load, config_of, now_ms)
         await asyncio.gather(
@@ -118,8 +123,8 @@ class NodeLogs:
 
     async def close(self, broker_epoch: int) -> None:
         """Flushes and closes all logs, marks the directories as left cleanly in that epoch, and gives up the locks."""
-        executor, directories = self._environment.executor, self.directories
-        jobs = directories.begin_close(self._environment.clock.wall_ms())
+        executor, directories = self.environment.executor, self.directories
+        jobs = directories.begin_close(self.environment.clock.wall_ms())
         await asyncio.gather(*(executor.run(_run_jobs, part) for part in slices(jobs, LOADED_AT_ONCE)))
         # Until this incarnation is registered, the controller knows the previous epoch.
         await executor.run(directories.end_close, jobs, max(broker_epoch, self.previous_broker_epoch))

@@ -44,6 +44,7 @@ from raft.events import QuorumConfig
 from raft.peer_errors import PeerErrorLog
 from raft.quorum_state import FILE_NAME, QuorumStateFile
 from raft.voters import NO_VOTERS, Address, Endpoints, ReplicaKey, VoterNode, VoterSet
+from storage.disk_space import DiskSpace
 from storage.identity import ignores_letter_case
 
 if TYPE_CHECKING:
@@ -68,9 +69,11 @@ class QuorumMember:
         environment: Environment,
         on_fault: Fault,
         security: Outgoing,
-        authorizer: Authorizer | None = None,
+        authorizer: Authorizer | None,
+        space: DiskSpace,
     ) -> None:
-        """`security` is for connections to controllers."""
+        """`security` is for connections to controllers. `space` is that of the metadata log's directory."""
+        self._space = space
         self._security = security
         self.authorizer = authorizer
         self._config = config
@@ -137,7 +140,7 @@ class QuorumMember:
                 bootstrap,
                 clock,
                 environment.random,
-                _timing(config),
+                _timing(config, self._space),
                 self._on_fault,
                 local_incarnation=incarnation if config.is_broker else None,
                 is_known_config=rules.is_known,
@@ -316,7 +319,7 @@ def _append_linger_ms(config: NodeConfig) -> int:
     return config.controller_quorum_append_linger_ms if APPEND_LINGER in config.original else 0
 
 
-def _timing(config: NodeConfig) -> TaskIntervals:
+def _timing(config: NodeConfig, space: DiskSpace) -> TaskIntervals:
     idle_ms = config.metadata_max_idle_interval_ms
     return TaskIntervals(
         broker_session_timeout_s=config.broker_session_timeout_ms / 1000,
@@ -328,4 +331,5 @@ def _timing(config: NodeConfig) -> TaskIntervals:
         token_check_interval_s=(
             config.delegation_token_expiry_check_interval_ms / 1000 if config.delegation_token_secret_key else None
         ),
+        is_disk_full=lambda: space.is_low,
     )

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -9,8 +12,11 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
+from commands.clusters.cluster.health import sentence
+from protocol.errors import ErrorCode
+from tests.support import wire
 from tests.support.faulty_disk import FaultyDisk
-from tests.support.node import BarnabasNode
+from tests.support.node import BarnabasNode, running_node
 
 
 def _create(node: BarnabasNode, topic: str) -> None:
@@ -37,6 +43,24 @@ def _values(node: BarnabasNode, count: int) -> list[bytes]:
         return [message.value() or b"" for message in messages]
     finally:
         consumer.close()
+
+
+def test_health_and_doctor_report_a_disk_that_has_reached_its_reserve(tmp_path: Path) -> None:
+    with running_node(tmp_path, {"barnabas.disk.reserved.bytes": str(1 << 60)}) as node:
+        _create(node, "t")
+        assert wire.produce(node.bootstrap, "t", b"value") == ErrorCode.KAFKA_STORAGE_ERROR
+        health, doctor = (
+            subprocess.run(
+                [sys.executable, "-m", "barnabas", *command, "-b", node.bootstrap],
+                capture_output=True,
+                text=True,
+                check=False,
+            )
+            for command in (["cluster", "health"], ["doctor"])
+        )
+    assert health.returncode == 1 and json.loads(health.stdout)["disk_full"] == [1]
+    assert sentence(json.loads(health.stdout)).startswith("not healthy: broker 1 has a full disk (")
+    assert doctor.returncode and "is full, so its partitions take no records" in " ".join(doctor.stdout.split())
 
 
 def test_a_node_outlives_a_full_disk(tmp_path: Path) -> None:

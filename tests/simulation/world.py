@@ -300,6 +300,7 @@ class World:
                 "listeners": ",".join(listeners),
                 quorum_key: quorum,
                 "log.dirs": ",".join(DIRECTORIES[: plan.directories]),
+                "barnabas.disk.reserved.bytes": "0",  # A full disk must reach every write.
                 "min.insync.replicas": str(plan.min_insync),
                 "offsets.topic.replication.factor": str(plan.replication_factor),
                 "transaction.state.log.replication.factor": str(plan.replication_factor),

@@ -28,6 +28,7 @@ TEST_PROPERTIES = {
     "group.initial.rebalance.delay.ms": "0",
     "offsets.topic.num.partitions": "3",
     "metrics.port": "0",
+    "barnabas.disk.reserved.bytes": "1048576",  # The directories of a test run stay until it ends.
 }
 
 

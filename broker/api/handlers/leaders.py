@@ -15,6 +15,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.produce import ProduceResponse
 
 PRODUCE_LEADERS_VERSION: Final = 10
+DISK_FULL_MESSAGE: Final = "The disk of the partition's leader is full."
 _NOT_LEADER: Final = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
 
@@ -48,13 +49,19 @@ class Leaders:
 
 
 def name_leaders(response: ProduceResponse, context: RequestContext) -> ProduceResponse:
-    """Names the leaders of partitions that are not led here, and returns the response."""
+    """Names the leaders of partitions that are not led here, explains a full disk, and returns the response."""
     leaders = None
     for topic in response.responses:
         for each in topic.partition_responses:
-            if each.error_code == _NOT_LEADER and context.api_version >= PRODUCE_LEADERS_VERSION:
+            if not each.error_code:
+                continue
+            name = topic.name or context.node.metadata.topic_name(topic.topic_id) or ""
+            if each.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
+                replica = context.node.replicas.find(name, each.index)
+                if replica is not None and replica.log.space.is_full:
+                    each.error_message = DISK_FULL_MESSAGE
+            elif each.error_code == _NOT_LEADER and context.api_version >= PRODUCE_LEADERS_VERSION:
                 leaders = leaders or Leaders(context)
-                name = topic.name or context.node.metadata.topic_name(topic.topic_id) or ""
                 leader_id, leader_epoch = leaders.of(name, each.index)
                 each.current_leader = ProduceResponse.LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
     if leaders is not None:

@@ -7,15 +7,18 @@ takes its time holds up nobody else: its lane is its own. A failed sync is never
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from broker.environment.counters import DurationHistogram
 from broker.environment.environment import Clock, Executor
 from protocol.errors import StorageError
+from storage.failures import TransientStorageError
 from storage.flush import FlushJob
 
 if TYPE_CHECKING:
     from broker.replication.replica import Replica
+
+DISK_FULL_RETRY_S: Final = 1.0
 
 
 class Flusher:
@@ -53,6 +56,11 @@ class Flusher:
         if future.cancelled():
             return
         error = future.exception()
+        if isinstance(error, TransientStorageError):
+            replica.storage_failed(error)
+            replica.when_idle(lambda: log.flush_postponed(job))
+            asyncio.get_running_loop().call_later(DISK_FULL_RETRY_S, self.request, replica)
+            return
         if error is not None:
             if not isinstance(error, StorageError):
                 error = StorageError(log.log_dir, f"syncing {log.topic_partition}: {error!r}")

@@ -27,6 +27,7 @@ SLICE: Final = 128
 CHECKPOINT_SLICE: Final = 1024
 FLUSH_CHECK_S: Final = 1.0
 REMOVAL_CHECK_S: Final = 5.0
+FULL_DISK_CHECK_S: Final = 1.0
 REMOVAL_LANE: Final = "removals"
 DELETED_AT_ONCE: Final = 64
 """How many old segments of a log are set aside in one turn of the loop."""
@@ -58,6 +59,8 @@ class LogMaintenance:
         jobs.start("retention", interval_ms / 1000, self.apply_retention, delay_s=first_s)
         jobs.start("flush by time", FLUSH_CHECK_S, self.flush_due)
         jobs.start("removal of files", REMOVAL_CHECK_S, self.remove_files)
+        if any(directory.space.is_enabled for directory in self._directories.online):
+            jobs.start("full disks", FULL_DISK_CHECK_S, self.free_full_disks)
         jobs.start("lagging replicas", config.replica_lag_time_max_ms / 1000 / 2, self.shrink_in_sync_replicas)
         interval_ms = config.producer_id_expiration_check_interval_ms
         jobs.start("expiry of producers", interval_ms / 1000, self.expire_producers)
@@ -99,6 +102,12 @@ class LogMaintenance:
         for _, replicas in self._by_directory():
             plain = [each for each in replicas if not each.log.config.is_compacted]
             await delete_old_segments(self._manager, plain, self._clock)
+
+    async def free_full_disks(self) -> None:
+        """Applies retention and removes deleted files without the usual delays, while a disk is full."""
+        if any(directory.space.is_low for directory in self._directories.online):
+            await self.apply_retention()
+            await self.remove_files()
 
     async def flush_due(self) -> None:
         for replicas in slices(list(self._manager.flushed_by_time), SLICE):

@@ -38,7 +38,7 @@ from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsRespon
 from protocol.schema import UnsupportedVersionError
 from raft.peer_errors import PeerErrorLog
 from raft.rpc import error_code
-from storage.failures import TransientStorageError
+from storage.failures import DiskFullError, TransientStorageError
 from storage.log import AppendInfo
 from storage.validation import UnexpectedAppendOffsetError
 
@@ -345,6 +345,12 @@ class ReplicaFetcher:
         try:
             if records:
                 is_cut_short = not await self._append_records(state, records)
+        except DiskFullError:
+            # The replica has logged it. Retention and deleted records free space only as far as these offsets allow.
+            if machine.is_current(state):
+                replica.learn(data.high_watermark, data.log_start_offset)
+            machine.pause(state, self._clock.monotonic())
+            return
         except (ApiError, StorageError) as error:
             log.error(
                 "%s: the records of broker %d cannot be appended: %s", replica.topic_partition, self.leader_id, error
@@ -394,7 +400,9 @@ class ReplicaFetcher:
             if self.machine.is_current(state):
                 await replica.truncate_as_follower(cut.offset, state.leader_epoch, is_whole=cut.is_whole)
         except (ApiError, StorageError) as error:
-            log.error("%s cannot be truncated: %s", replica.topic_partition, error)
+            is_repeated = state.failures and isinstance(error, TransientStorageError)
+            level = logging.DEBUG if is_repeated else logging.ERROR
+            log.log(level, "%s cannot be truncated: %s", replica.topic_partition, error)
             self.machine.pause(state, self._clock.monotonic())
         else:
             self.machine.truncated(state)

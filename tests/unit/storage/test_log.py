@@ -717,13 +717,31 @@ class TestFlush:
         files = MemoryFiles()
         log = new_log(files=files)
         append(log)
-        files.fail("sync", errno.ENOSPC)
+        files.fail("sync", errno.ENOSPC, path=".log")
         with pytest.raises(StorageError) as raised:
             log.flush(NOW)
         assert not isinstance(raised.value, DiskFullError)
         with pytest.raises(StorageError):
             log.flush(NOW)
         assert log.recovery_point == 0
+
+    @pytest.mark.parametrize("path", ["leader-epoch-checkpoint", ".timeindex"])
+    def test_a_file_that_finds_no_space_is_written_by_the_next_flush(self, path: str) -> None:
+        files = MemoryFiles()
+        log = new_log(files=files)
+        append(log)
+        log.roll(NOW)
+        files.fail("write", errno.ENOSPC, path=path)
+        job = log.flush_begin()
+        assert job is not None
+        with pytest.raises(DiskFullError):
+            job.run()
+        log.flush_postponed(job)
+        assert log.recovery_point == 0
+        log.flush(NOW)
+        assert log.recovery_point == log.log_end_offset
+        assert files.read_bytes(f"{log.directory}/leader-epoch-checkpoint")
+        assert files.read_bytes(log.segments[0].path(".timeindex"))
 
     def test_one_at_a_time(self) -> None:
         log = new_log()

@@ -1,0 +1,56 @@
+"""Measures the free space of a node's directories, keeps their reserve files, and logs when a disk is full."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Collection
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from broker.environment.environment import Clock, Executor
+from broker.environment.periodic import PeriodicJobs
+from raft.log_throttle import LogThrottle
+from storage.disk_space import DiskSpace
+
+logger = logging.getLogger(__name__)
+
+CHECK_INTERVAL_S: Final = 5.0
+LOG_INTERVAL_S: Final = 60.0
+
+
+class DiskMonitor:
+    def __init__(self, spaces: Collection[DiskSpace], clock: Clock, executor: Executor) -> None:
+        self._spaces = spaces
+        self._clock = clock
+        self._executor = executor
+        self._jobs = PeriodicJobs()
+        self._throttle = LogThrottle(LOG_INTERVAL_S)
+        self._logged_as_full: set[str] = set()
+
+    async def start(self) -> None:
+        enabled = [space for space in self._spaces if space.is_enabled]
+        if enabled:
+            await asyncio.gather(*map(self._check, enabled))
+        for space in enabled:
+            # Each has its own job, so that a disk that hangs delays no other.
+            self._jobs.start(f"disk space of {space.path}", CHECK_INTERVAL_S, partial(self._check, space))
+
+    async def stop(self) -> None:
+        await self._jobs.stop()
+
+    async def _check(self, space: DiskSpace) -> None:
+        with suppress(OSError):  # The logs report a disk that has failed.
+            await self._executor.lane(f"{space.path}:space").run(space.maintain)
+        if not space.is_full:
+            if space.path in self._logged_as_full:
+                self._logged_as_full.remove(space.path)
+                logger.info("the disk of %s has free space again", space.path)
+        elif space.path not in self._logged_as_full and self._throttle.is_due(space.path, self._clock.monotonic()):
+            self._logged_as_full.add(space.path)
+            logger.error(
+                "the disk of %s is full, so records are rejected. Free space with `barnabas topic delete`, "
+                "`barnabas topic trim` or a lower retention.ms",
+                space.path,
+            )

@@ -1,0 +1,140 @@
+"""The disk space that a directory reserves, so that a full disk can still be emptied with the node's own commands.
+
+Deleting a topic or lowering its retention writes to the metadata log, and trimming a log writes a checkpoint. Two
+things keep space for these:
+
+- Appends are refused while less than the reserve is free. Internal topics may use half of it, so that consumers can
+  commit and transactions can end.
+- The file `.reserve` holds another quarter of that size, for a disk that another program fills. It shrinks whenever a
+  small write finds no space (reserving_files.py), and grows back once there is space.
+
+Appends count down `allowance`, and the file system is asked only when that is used up. Apache Kafka has no counterpart,
+and ignores the file.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from typing import Final
+
+from storage.failures import DiskFullError
+from storage.files import Files
+
+RESERVE_FILE: Final = ".reserve"
+AUTOMATIC: Final = -1
+"""The reserve is a sixteenth of the disk, and at most AUTOMATIC_BYTES_MAX."""
+AUTOMATIC_BYTES_MAX: Final = 64 << 20
+_UNCHECKED_BYTES: Final = 1 << 29
+"""The allowance where there is no reserve. Python computes faster with integers below 2**30."""
+
+
+class DiskSpace:
+    """The space of one directory. Any thread may use it: a lost update of `allowance` only delays a measurement."""
+
+    __slots__ = (
+        "_files",
+        "_lock",
+        "_refused_bytes",
+        "_setting",
+        "allowance",
+        "is_full",
+        "is_low",
+        "path",
+        "reserved_bytes",
+    )
+
+    def __init__(self, files: Files, path: str, reserved_bytes: int = 0) -> None:
+        """With a reserve of 0, appends go on until the file system refuses them."""
+        self.path = path
+        self.allowance = 0 if reserved_bytes else _UNCHECKED_BYTES
+        """How many bytes may be appended before `claim` is due."""
+        self.is_full = False
+        self.is_low = False
+        """Whether the disk is full, or so nearly that the next batch may be refused. Deletions then do not wait."""
+        self.reserved_bytes = max(reserved_bytes, 0)
+        self._files = files
+        self._setting = reserved_bytes
+        self._refused_bytes = 0
+        """The disk counts as full until the append that was refused first fits."""
+        self._lock = threading.Lock()
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._setting != 0
+
+    def measure(self) -> tuple[int, int]:
+        """Return the size of the file system and its free bytes, and update `is_full`. This may wait for the disk."""
+        total, free = self._files.disk_usage(self.path)
+        if self._setting == AUTOMATIC:
+            self.reserved_bytes = min(total // 16, AUTOMATIC_BYTES_MAX)
+        # Some network file systems report no size at all.
+        self.is_full = self.is_enabled and total > 0 and free < self.reserved_bytes + self._refused_bytes
+        self.is_low = self.is_full or (total > 0 and free < 3 * self.reserved_bytes)
+        if self.is_full:
+            self.allowance = 0
+        else:
+            self._refused_bytes = 0
+        return total, free
+
+    def claim(self, size: int, *, is_internal: bool) -> None:
+        """Account for an append of `size` bytes. Raises DiskFullError if it would use the reserve."""
+        if size <= self.allowance:
+            self.allowance -= size
+            return
+        total = free = 0
+        if self.is_enabled:
+            with suppress(OSError):  # The append reports a disk that has failed.
+                total, free = self.measure()
+        if total <= 0:
+            self.allowance = _UNCHECKED_BYTES
+            return
+        spare = free - self.reserved_bytes - size
+        if spare >= 0 and not self.is_full:
+            # Other directories, or other nodes, may use the same disk meanwhile.
+            self.allowance = min(spare // 4, AUTOMATIC_BYTES_MAX // 4)
+            return
+        if not self.is_full:
+            # One batch that is too large for a small disk must not block all others forever.
+            self._refused_bytes = min(size, total // 8)
+            self.is_full = self.is_low = True
+            self.allowance = 0
+        if not is_internal or free - size < self.reserved_bytes // 2:
+            raise DiskFullError(
+                self.path,
+                f"the disk is full: {free} bytes are free, and {self.reserved_bytes} are reserved "
+                "(barnabas.disk.reserved.bytes)",
+            )
+
+    def maintain(self) -> None:
+        """Measure, and restore the reserve file if there is space for it. This waits for the disk."""
+        path = f"{self.path}/{RESERVE_FILE}"
+        _, free = self.measure()
+        with self._lock:
+            size, wanted = self._file_size(), self.reserved_bytes // 4
+            if size > wanted == 0:
+                self._files.remove(path)
+            elif size > wanted or (size < wanted and free - (wanted - size) >= self.reserved_bytes // 2):
+                self._files.allocate(path, wanted)
+
+    def release(self, size: int, *, is_essential: bool) -> bool:
+        """Shrink the reserve file by up to `size` bytes, and return whether it shrank. Its last half is kept for
+        essential writes."""
+        self.allowance = 0
+        self.is_full = self.is_low = self.is_enabled
+        with self._lock:
+            try:
+                present = self._file_size()
+                remaining = max(present - size, 0 if is_essential else self.reserved_bytes // 8)
+                if remaining >= present:
+                    return False
+                self._files.allocate(f"{self.path}/{RESERVE_FILE}", remaining)
+            except OSError:
+                return False
+        return True
+
+    def _file_size(self) -> int:
+        try:
+            return self._files.file_size(f"{self.path}/{RESERVE_FILE}")
+        except FileNotFoundError:
+            return 0

@@ -1,0 +1,88 @@
+"""A `Files` whose small writes succeed on a full disk: it shrinks the directory's reserve file, and writes again.
+
+The space is released in small steps, because the program that has filled the disk may take any that is left over.
+Essential files may use all of it: those of the metadata log, and the checkpoints of the directory. Indexes and the
+other small files of partitions may use half. Records of partitions and metadata snapshots get none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final, TypeVar, cast
+
+from protocol.ids import METADATA_TOPIC_NAME
+from protocol.wire import Buffer
+from storage.disk_space import DiskSpace
+from storage.failures import DISK_FULL
+from storage.files import File, Files
+from storage.segment import LOG
+
+T = TypeVar("T")
+
+_METADATA_LOG: Final = f"{METADATA_TOPIC_NAME}-0/"
+_STEP_BYTES: Final = 16 << 10
+"""File systems allocate whole blocks, and need some for their own records."""
+
+
+def with_reserves(files: Files, spaces: Mapping[str, DiskSpace]) -> Files:
+    """Return `files` with the reserves of these directories, which are given by path."""
+    return cast(Files, _ReservingFiles(files, spaces)) if any(each.is_enabled for each in spaces.values()) else files
+
+
+class _ReservingFiles:
+    def __init__(self, files: Files, spaces: Mapping[str, DiskSpace]) -> None:
+        self._files = files
+        self._spaces = spaces
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._files, name)
+
+    def open(self, path: str, *, create: bool = False, exclusive: bool = False) -> File:
+        file = self.retry(path, 0, partial(self._files.open, path, create=create, exclusive=exclusive))
+        is_metadata_segment = path.endswith(LOG) and f"/{_METADATA_LOG}" in path
+        return cast(File, _ReservingFile(self, path, file)) if is_metadata_segment else file
+
+    def make_dirs(self, path: str) -> None:
+        self.retry(path, 0, partial(self._files.make_dirs, path))
+
+    def rename(self, old: str, new: str) -> None:
+        self.retry(new, 0, partial(self._files.rename, old, new), is_essential=True)
+
+    def write_bytes(self, path: str, data: Buffer, *, sync: bool = False) -> None:
+        self.retry(path, len(data), partial(self._files.write_bytes, path, data, sync=sync))
+
+    def write_atomically(self, path: str, data: Buffer, *, sync_directory: bool = True) -> None:
+        self.retry(path, len(data), partial(self._files.write_atomically, path, data, sync_directory=sync_directory))
+
+    def retry(self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
+        """Return the result of a write of `size` bytes that can be repeated."""
+        size += _STEP_BYTES
+        while True:
+            try:
+                return write()
+            except OSError as error:
+                if error.errno not in DISK_FULL or not self._release(path, size, is_essential):
+                    raise
+            size *= 2
+
+    def _release(self, path: str, size: int, is_essential: bool) -> bool:
+        directory = max((each for each in self._spaces if path.startswith(f"{each}/")), key=len, default=None)
+        if directory is None:
+            return False
+        name = path.removeprefix(f"{directory}/")
+        is_essential = is_essential or "/" not in name or name.startswith(_METADATA_LOG)
+        return self._spaces[directory].release(size, is_essential=is_essential)
+
+
+class _ReservingFile:
+    def __init__(self, files: _ReservingFiles, path: str, file: File) -> None:
+        self._files = files
+        self._path = path
+        self._file = file
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._file, name)
+
+    def pwritev(self, buffers: Sequence[Buffer], offset: int) -> int:
+        return self._files.retry(self._path, sum(map(len, buffers)), partial(self._file.pwritev, buffers, offset))
