@@ -1,6 +1,6 @@
-"""ACLs in words, as in `User:alice read,write topic orders group readers-*`.
+"""Parses and prints the ACL syntax of the commands: `User:alice read,write topic orders group readers-*`.
 
-A name that ends with `*` stands for all that begin like it, and `*` alone for all there are. Pure.
+A name that ends with `*` is a prefix, and `*` alone is the wildcard. Pure.
 """
 
 from __future__ import annotations
@@ -33,15 +33,15 @@ ROLES: Final = {
         ResourceType.GROUP: (Operation.READ,),
     },
 }
-"""Words for all that a program needs."""
+"""Roles: each stands for all operations that such a client needs."""
 
 
 class AclSyntaxError(Exception):
-    """The words make no sense; the text says why."""
+    """The input cannot be parsed."""
 
 
 class AclSpec(NamedTuple):
-    """What the words say. What they leave out is empty, or None."""
+    """A parsed ACL description. Omitted parts are empty or None."""
 
     principal: str | None
     operations: tuple[str, ...]
@@ -49,7 +49,7 @@ class AclSpec(NamedTuple):
 
 
 def parse(words: Sequence[str]) -> AclSpec:
-    """Reads [WHO] [OPERATION,...] [KIND NAME]... Raises WordsError."""
+    """Parses [PRINCIPAL] [OPERATION,...] [KIND NAME]... Raises AclSyntaxError."""
     left = list(words)
     principal = left.pop(0) if left and ":" in left[0] else None
     operations: tuple[str, ...] = ()
@@ -87,7 +87,7 @@ def _pattern(kind: ResourceType, name: str) -> Pattern:
 
 
 def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern, list[Entry]]:
-    """Returns the ACLs that the words stand for. Raises WordsError where something is missing, or does not fit."""
+    """Returns the ACLs of a spec. Raises AclSyntaxError if it is incomplete or inconsistent."""
     if wanted.principal is None:
         raise AclSyntaxError("name a user, as in User:alice; User:* means everybody")
     if not wanted.operations:
@@ -109,8 +109,8 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Tells whether a role has to do with other things that are named, and another role with this one: a group is for
-    `consume` alone in `produce,consume topic orders group readers`."""
+    """Whether a role applies only to other resources of the spec, while another role applies to this one. In
+    `produce,consume topic orders group readers`, the group belongs to `consume` alone."""
     return (
         word in ROLES
         and pattern.type not in ROLES[word]
@@ -120,7 +120,7 @@ def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
 
 
 def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
-    """Returns what a word means for something."""
+    """Returns the operations that a role or an operation name stands for on a resource."""
     kind = _KIND_WORDS[pattern.type]
     if word in ROLES:
         if pattern.type not in ROLES[word]:
@@ -136,7 +136,7 @@ def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
 
 
 def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider: bool) -> bool:
-    """Tells whether the words fit an ACL; `with_wider` also where its pattern holds for more than they name."""
+    """Whether an ACL matches the spec. With `with_wider`, so do wildcard and prefix ACLs that cover its resources."""
     if wanted.principal not in (None, entry.principal):
         return False
     if wanted.patterns and not any(

@@ -1,7 +1,7 @@
-"""ACLs that could hold for nobody: each was meant for somebody, and a cluster takes it without a word.
+"""Detects ACLs that can never match a request, which a cluster accepts silently.
 
-A cluster compares users and addresses letter by letter. So the name of a host, or two users in place of one, fit no
-request that there will ever be. Commands refuse such an ACL, with the form that holds.
+Principals and hosts are compared literally, so a host name, or two users in one principal, matches nothing. The
+commands reject such an ACL and suggest the correct form.
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ from protocol.java_address import java_address
 from protocol.topic_names import topic_name_problem
 
 CIDR_METADATA_VERSION: Final = 32
-"""The level of metadata.version, 4.4-IV1, from which on the host of an ACL may be a network."""
+"""The metadata.version (4.4-IV1) from which the host of an ACL may be a CIDR range."""
 
 _USERS: Final = re.compile(r".*[,;]\s*User:.*|[^\s=,;]+([,;][^\s=,;]+)+", re.DOTALL | re.IGNORECASE)
-"""Several users. A name with a blank behind its comma is that of one, and so is a distinguished name."""
+"""Matches a list of users. A name with a space after its comma is a single user, and so is a distinguished name."""
 _DISTINGUISHED: Final = re.compile(r"\s*[\w.]+\s*=")
 _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
 
 def check_acls(client: Client, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
-    """Raises ClientError if one of them could hold for nobody."""
+    """Raises ClientError if one of the ACLs can never match."""
     for problem in find_ineffective_acls(client, wanted):
         raise ClientError(f"Such an ACL would have no effect: {problem}")
 
 
 def find_ineffective_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
-    """Returns why some hold for nobody, with the form that holds."""
+    """Returns a message, with the correct form, for the ACLs that can never match."""
     entries = {entry for some in acls.values() for entry in some}
     problems = [
         *map(_problem_with_name, acls),
@@ -76,7 +76,7 @@ def _problem_with_host(client: Client, host: str) -> str | None:
 def _problem_with_user(principal: str) -> str | None:
     kind, _, name = principal.partition(":")
     if kind.lower() != "user":
-        return None  # Kafka may have been told of others.
+        return None  # Kafka may be configured with other principal types.
     if _USERS.fullmatch(name):
         return f"{principal} is compared as one name: make an ACL for each user"
     if name.endswith(WILDCARD) and name != WILDCARD:

@@ -1,4 +1,4 @@
-"""Which of the things in a cluster are meant by the names and patterns of a command line."""
+"""Matches the names and glob patterns of a command line against the names in a cluster."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from client.errors import ClientError
 from client.topics import INTERNAL
 
 _SIMILAR: Final = 0.6
-"""How similar a name must be to have been meant."""
+"""The minimum similarity for a "did you mean" suggestion."""
 NONE: Final = ": there are none, or none that this user may see"
 _OF_PATTERNS: Final = frozenset("*?[")
 
 
 class UnknownNameError(ClientError):
-    """There is nothing of such a name."""
+    """No topic, group or other resource has the name."""
 
 
 def is_pattern(name: str) -> bool:
@@ -23,10 +23,11 @@ def is_pattern(name: str) -> bool:
 
 
 def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
-    """Returns what is meant, in order: names as they are, and what fits patterns such as `order*`.
+    """Returns the sorted known names that match names or patterns such as `order*`; all if `wanted` is empty.
 
-    Nothing wanted means all that is known. Kafka's own topics only fit patterns that begin like them, unless
-    `with_internal` says otherwise. `kind` says what they are, as in "topic". Raises Unknown."""
+    Internal topics match only patterns that begin with `__`, unless `with_internal` is set. `kind` is the noun for
+    error messages, such as "topic". Raises UnknownNameError.
+    """
     from fnmatch import fnmatchcase
 
     if not wanted:
@@ -47,15 +48,15 @@ def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, wit
 
 
 def unknown_name_error(name: str, known: Iterable[str], kind: str) -> UnknownNameError:
-    """Returns the error for a name that is not known, with the one that may have been meant."""
+    """Returns the error for an unknown name, with a suggestion."""
     names = list(known)
     why = did_you_mean(name, names) if names else NONE
     return UnknownNameError(f"There is no {kind} {name}{why}")
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Returns the end of a sentence: the name that is most like this one, or nothing."""
-    from difflib import get_close_matches  # slow to import, and for those alone who have made a mistake
+    """Returns a message suffix that suggests the most similar name, or an empty string."""
+    from difflib import get_close_matches  # slow to import, and needed only after a typo
 
     similar = get_close_matches(name, list(known), 1, _SIMILAR)
     return f"; did you mean {similar[0]}?" if similar else ""

@@ -1,7 +1,7 @@
-"""A node's own file in place of a client's: how to reach the listeners that it has, and log in there as that node.
+"""Derives client properties from a node's server.properties, to connect and authenticate as that node.
 
-A node's file has no `security.protocol`. What stands for it are the listener that an address belongs to, its entry in
-`listener.security.protocol.map`, and the keys, certificates and JAAS lines of that listener.
+A node's file has no `security.protocol`. It follows from the listener to which an address belongs, that listener's
+entry in `listener.security.protocol.map`, and its keys, certificates and JAAS configuration.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _WITHOUT_NAME: Final = ("GSSAPI", "OAUTHBEARER")
 
 
 class VoterKey(NamedTuple):
-    """What has a vote in the quorum: a controller with one of its directories."""
+    """Identifies a voter: a controller id and a directory id."""
 
     id: int
     directory_id: Uuid
@@ -44,7 +44,7 @@ class Controller(NamedTuple):
     id: int
     directory_id: Uuid
     endpoints: dict[str, Address]
-    """Where it listens for other nodes, by the names of its listeners."""
+    """Its controller endpoints, by listener name."""
 
     @property
     def seat(self) -> VoterKey:
@@ -53,7 +53,7 @@ class Controller(NamedTuple):
 
 class NodeFile:
     def __init__(self, file: str, config: NodeConfig | None = None) -> None:
-        """`config` is that of the file, if the caller has it. Raises ClientError if no node could start with it."""
+        """`config` is the parsed file, if the caller has it. Raises ClientError if the file is invalid."""
         self._file = file
         try:
             self._config: NodeConfig = config or load_node_config(Path(file), is_for_serving=False).config
@@ -61,12 +61,12 @@ class NodeFile:
             raise ClientError(f"{file}: {error}") from error
 
     def controllers(self) -> str:
-        """Returns the addresses of the quorum, as `bootstrap.servers` has them."""
+        """Returns the quorum's addresses in the format of `bootstrap.servers`."""
         found = self._config.controller_quorum_bootstrap_servers or self._config.controller_quorum_voters
         return ",".join(str(Address(each.host, each.port)) for each in found)
 
     def brokers(self) -> str:
-        """Returns the address at which this node serves other brokers. Raises ClientError if it is no broker."""
+        """Returns the address of the inter-broker listener. Raises ClientError if the node is not a broker."""
         name = self._config.inter_broker_listener_name
         for endpoint in self._config.advertised_listeners if self._config.is_broker else ():
             if endpoint.listener_name == name:
@@ -74,7 +74,8 @@ class NodeFile:
         raise ClientError(f"{self._file} is the file of a node that is no broker: name a broker with -b HOST:PORT")
 
     def client_properties(self, servers: Collection[Address], *, of_controllers: bool) -> dict[str, str]:
-        """Returns the properties of a client that logs in as this node does. Raises ClientError if it cannot."""
+        """Returns the properties of a client that authenticates as this node. Raises ClientError if that is
+        impossible."""
         config = self._config
         name = self._listener(servers, of_controllers=of_controllers)
         protocol = config.listener_security_protocol_map.get(name, "PLAINTEXT")
@@ -89,7 +90,7 @@ class NodeFile:
         return {**properties, "security.protocol": protocol}
 
     def _listener(self, servers: Collection[Address], *, of_controllers: bool) -> str:
-        """Returns the name of the listener to which the addresses belong: here, or on a node that is set up alike."""
+        """Returns the name of the listener of the addresses, on this node or on one that is configured alike."""
         config = self._config
         is_alone = not config.is_broker and "inter.broker.listener.name" not in config.original
         if of_controllers or is_alone:
@@ -101,7 +102,7 @@ class NodeFile:
         return usual if usual in fitting or not fitting else fitting[0]
 
     def _login(self, sasl: SaslProperties, listener: str, *, of_controllers: bool) -> tuple[str, LoginModule]:
-        """Returns the mechanism by which this node can log in at a listener, and the module with its name."""
+        """Returns the SASL mechanism and the login module with which this node authenticates at a listener."""
         between_nodes = str(self._config.value(_OF_CONTROLLERS if of_controllers else _OF_BROKERS))
         enabled = [each for each in sasl.listed("sasl.enabled.mechanisms", "GSSAPI") if each in MODULE_OF_MECHANISM]
         for mechanism in sorted(enabled, key=lambda each: each != between_nodes):
@@ -117,7 +118,7 @@ class NodeFile:
         )
 
     def controller(self) -> Controller:
-        """Returns the controller that this file is of. Raises ClientError if it is none, or is not formatted."""
+        """Returns this node as a controller. Raises ClientError if it is not one, or is not formatted."""
         config = self._config
         if not config.is_controller:
             raise ClientError(f"{self._file} is of a node that is no controller: process.roles does not name it")

@@ -47,7 +47,7 @@ _SIGNED: Final = {"": OffsetSpecKind.OFFSET, "+": OffsetSpecKind.AFTER_START, "-
 
 
 def parse_offset_spec(text: str) -> OffsetSpec:
-    """Reads a place. It is a type of argparse."""
+    """An argparse type."""
     if text.startswith("@"):
         return OffsetSpec(OffsetSpecKind.TIME, _moment_ms(text))
     named = _NAMED.get(text.lower())
@@ -63,12 +63,12 @@ def _moment_ms(text: str) -> int:
     when = text[1:]
     if when.startswith("+"):
         return round((time.time() + parse_duration(when[1:])) * 1000)
-    # rpk has the time that has passed since with a minus.
+    # rpk writes "ago" with a minus sign.
     return parse_timestamp(text if when.isdecimal() else when.removeprefix("-"))
 
 
 def resolve_offsets(client: Client, partitions: Collection[TopicPartition], where: OffsetSpec) -> Offsets:
-    """Returns the offset of a place in each partition, within its log."""
+    """Returns the offset of a spec in each partition, clamped to the log."""
     match where.kind:
         case OffsetSpecKind.TIME:
             return offsets_since(client, partitions, where.value)[0]
@@ -88,9 +88,10 @@ def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
 
 
 def require_empty_group(client: Client, group: str) -> str | None:
-    """Returns the type of a group; None if there is none.
+    """Returns the type of a group; None if it does not exist.
 
-    Raises ClientError for a group that has members: they would not hear of new offsets, and commit their own."""
+    Raises ClientError if it has members, which would ignore new offsets and commit their own.
+    """
     from client.any_group import find_group
     from client.groups import EMPTY
 

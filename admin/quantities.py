@@ -1,6 +1,6 @@
-"""Sizes, durations and moments as people write and read them.
+"""Parses and formats sizes, durations and timestamps.
 
-What reads a text is a `type` for an argument of argparse: where it cannot be read, the error tells what is legal.
+The parsers are argparse types, whose errors name the accepted forms.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ LONG_MAX: Final = 2**63 - 1
 
 
 def size_text(size: object) -> str:
-    """Returns a number of bytes, such as 1500000, as 1.5 MB."""
+    """Formats a number of bytes: 1500000 becomes 1.5 MB."""
     assert isinstance(size, int | float)
     left, unit = float(size), 0
     while left >= 1000 and unit < len(_SIZES) - 1:
@@ -32,12 +32,12 @@ def count_text(count: object) -> str:
 
 
 def pluralize(count: int, thing: str) -> str:
-    """Returns how many things there are: 1 record, 12,345 records."""
+    """Returns a count with its noun: 1 record, 12,345 records."""
     return f"{count:,} {thing}{'' if count == 1 else 's'}"
 
 
 def duration_text(seconds: object) -> str:
-    """Returns a duration in its largest unit and the next: 1d 3h, 2m 5s, 0.35s."""
+    """Formats a duration in its two largest units: 1d 3h, 2m 5s, 0.35s."""
     assert isinstance(seconds, int | float)
     if seconds < 10:
         return f"{seconds:.3g}s"
@@ -60,7 +60,7 @@ def parse_size(text: str) -> int:
     number, unit, binary = found.groups()
     whole, _, fraction = number.partition(".")
     factor = (1024 if binary else 1000) ** " kmgt".index((unit or " ").lower())
-    size: int = int(whole + fraction) * factor // 10 ** len(fraction)  # exact, as a float would not be
+    size: int = int(whole + fraction) * factor // 10 ** len(fraction)  # exact, unlike a float
     if size > LONG_MAX:
         raise ArgumentTypeError(f"{text!r} is more than {LONG_MAX} bytes")
     return size
@@ -75,8 +75,8 @@ def parse_duration(text: str) -> float:
 
 
 def parse_timestamp(text: str) -> int:
-    """Returns a time in milliseconds since 1970: from a date, a date with a time, how long ago it was, or the number
-    itself behind an @. Without a zone it is the local one."""
+    """Returns milliseconds since 1970 from a date, a date and time, an age such as 2h, or @MILLISECONDS. The default
+    time zone is the local one."""
     from datetime import datetime
 
     text = text.strip()

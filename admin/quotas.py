@@ -17,11 +17,11 @@ OF_ADDRESSES: Final = ("connection_creation_rate",)
 
 
 class QuotaSyntaxError(Exception):
-    """The words make no sense; the text says why."""
+    """The input cannot be parsed."""
 
 
 def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
-    """Returns the quota in a word such as producer_byte_rate=10MB. Raises WordsError."""
+    """Parses a quota such as producer_byte_rate=10MB. Raises QuotaSyntaxError."""
     key, equals, value = text.partition("=")
     legal = OF_ADDRESSES if "ip" in entity else OF_CLIENTS
     if not equals or key not in legal:

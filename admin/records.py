@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 
 class ProducerRecord(NamedTuple):
-    """What is None is for others to say: the command line, the key, the clock."""
+    """A record to write. Fields that are None come from the command line, the partitioner or the clock."""
 
     value: bytes | None
     key: bytes | None = None

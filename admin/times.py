@@ -1,4 +1,4 @@
-"""Times and durations as Kafka's tools write them, and times as our commands print them."""
+"""Parses times and durations as Kafka's tools do, and formats timestamps."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _DURATION: Final = re.compile(
 
 
 def timestamp_ms(text: str) -> int:
-    """Returns a date and time in milliseconds. Without a zone it is in UTC, as Kafka has it."""
+    """Parses a date and time into milliseconds. The default time zone is UTC, as in Kafka."""
     try:
         when = datetime.fromisoformat(text)
     except ValueError:
@@ -36,9 +36,9 @@ def duration_s(text: str) -> float:
     return -total if sign == "-" else total
 
 
-@lru_cache(maxsize=1024)  # Many records are of the same moment.
+@lru_cache(maxsize=1024)  # Many records share a timestamp.
 def time_text(milliseconds: int | None) -> str | None:
-    """Returns a time as people and programs read it, in UTC. One that is not set, or out of reach, has none."""
+    """Formats a timestamp as ISO 8601 in UTC. Returns None if it is unset or out of range."""
     if milliseconds is None or milliseconds < 0:
         return None
     try:

@@ -1,5 +1,5 @@
-"""What is wrong with a cluster, and why: for `barnabas doctor`, `explain`, `top` and `bundle`.
+"""Diagnosis of a cluster, for `barnabas doctor`, `explain`, `top` and `bundle`.
 
-`snapshot` is all that is known of a cluster at a moment. `gathering` asks for it; `findings` judges it, and knows
-nothing else: a snapshot that was written to a file says the same later, and elsewhere.
+`collector` builds a `snapshot` of the cluster's state. `findings` evaluates the snapshot alone, so a saved snapshot
+gives the same findings later and on another machine.
 """

@@ -1,6 +1,7 @@
-"""What a support bundle holds: one function for each file in it, all of which pass through `Redactor` on their way.
+"""The contents of a support bundle: one function per file. Everything passes through the `Redactor`.
 
-No records of users are read. What grows with the cluster has a bound, and the page of contents says where one was met.
+User records are never read. Parts that grow with the cluster are limited, and the table of contents notes each limit
+that was reached.
 """
 
 from __future__ import annotations
@@ -42,19 +43,19 @@ from protocol.apis import APIS
 TOPICS_AT_ONCE: Final = 500
 GROUPS_MAX: Final = 500
 LOG_BYTES_MAX: Final = 32 << 20
-"""So much of the end of each log file is taken."""
+"""Only this much of the end of each log file is included."""
 _GZIP: Final = b"\x1f\x8b"
 
 
 class Bundle:
-    """Files that go into an archive, without secrets."""
+    """Writes redacted files into an archive."""
 
     def __init__(self, archive: BinaryIO, redactor: Redactor, now_s: float) -> None:
         self._tar = tarfile.open(fileobj=archive, mode="w:gz")  # noqa: SIM115
         self._now_s = now_s
         self.redactor = redactor
         self.contents: list[tuple[str, int, str]] = []
-        """The name, the size and the meaning of each file."""
+        """The name, size and description of each file."""
         self.missing: list[str] = []
 
     def add_json(self, name: str, value: object, what: str) -> None:
@@ -65,7 +66,7 @@ class Bundle:
         self._add(name, self.redactor.text(text).encode("utf-8", "backslashreplace"), what)
 
     def add_part(self, name: str, make: Callable[[], object], what: str) -> None:
-        """Adds what a function returns, or says why that could not be had."""
+        """Adds the result of `make`, or the reason why it failed."""
         try:
             value = make()
         except ClientError as error:
@@ -74,7 +75,7 @@ class Bundle:
         self.add_json(name, value, what)
 
     def close(self) -> None:
-        """Writes the page that says what is in it, and ends the archive."""
+        """Writes the table of contents and closes the archive."""
         lines = ["Diagnostics collected by `barnabas bundle`.", ""]
         lines += [f"{size:>10}  {name}: {what}" for name, size, what in self.contents]
         if self.missing:
@@ -107,8 +108,8 @@ class Bundle:
 def fill(
     bundle: Bundle, collector: SnapshotCollector, settings: Settings, logs: Sequence[Path], properties: Sequence[Path]
 ) -> None:
-    """Puts everything into the bundle. `collector` has run."""
-    # First those that tell secrets, so that they are known where others repeat them.
+    """Adds all files to the bundle. The collector must have run."""
+    # Properties come first, so that their secrets are known and are redacted in the other files.
     for path in properties:
         _add_properties(bundle, path)
     snapshot = collector.snapshot
@@ -199,7 +200,7 @@ def _log_dirs(client: Client, broker: int) -> list[dict[str, Any]]:
 
 
 def _topics(bundle: Bundle, client: Client, names: Sequence[str]) -> dict[str, Any]:
-    """Returns what was set for each topic, beside the defaults."""
+    """Returns the non-default settings of each topic."""
     found: dict[str, Any] = {}
     for start in range(0, len(names), TOPICS_AT_ONCE):
         portion = names[start : start + TOPICS_AT_ONCE]
@@ -278,14 +279,14 @@ def _add_log(bundle: Bundle, path: Path) -> None:
 
 
 def _end_of_log(path: Path) -> str:
-    """Returns the last part of a log as text, in whatever encoding. Raises ConfigError where it is none."""
+    """Returns the end of a log file in any text encoding. Raises ConfigError if it is not text."""
     with path.open("rb") as file:
         if file.read(2) == _GZIP:
             file.seek(0)
             data = _last_bytes(gzip.GzipFile(fileobj=file))
         else:
             size = file.seek(0, os.SEEK_END)
-            file.seek(max(0, size - LOG_BYTES_MAX) // 4 * 4)  # A character of UTF-16 stays whole.
+            file.seek(max(0, size - LOG_BYTES_MAX) // 4 * 4)  # Do not split a UTF-16 character.
             data = file.read(LOG_BYTES_MAX + 4)
     text, _ = decode_text(data, "log")
     if "\0" in text:
@@ -306,7 +307,7 @@ def _last_bytes(packed: Iterable[bytes]) -> bytes:
 
 
 def _file_name(bundle: Bundle, path: Path) -> str:
-    """Returns a name for a file in the bundle: its own, and a number where two have the same."""
+    """Returns a unique name in the bundle: the file's own, numbered if it is taken."""
     taken = {name.rpartition("/")[2] for name, _, _ in bundle.contents}
     name, number = path.name, 2
     while name in taken:

@@ -1,8 +1,8 @@
-"""Asks a cluster for all that a snapshot has. Nothing is written, and nothing is judged.
+"""Collects a snapshot from a cluster, without changing or evaluating anything.
 
-Each part stands alone: what a broker refuses, does not know or does not answer is noted under the part's name, and the
-others go on. Brokers that cannot be reached are asked nothing. However large the cluster is, the number of requests
-goes by that of its brokers; what would go by partitions, transactions or groups has a bound.
+The parts are independent: an error, an unsupported API or a timeout is recorded under the part's name, and the others
+continue. Unreachable brokers are skipped. The number of requests grows only with the number of brokers; work per
+partition, transaction or group is limited.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 RETRY_TIMEOUT_S: Final = 8.0
-"""For how long a part is asked for again where the reason may pass."""
+"""How long a part is retried after a retriable error."""
 CONFIGS: Final = frozenset(
     {
         "offsets.topic.replication.factor",
@@ -69,8 +69,7 @@ class SnapshotCollector:
         pages: Sequence[Address] = (),
         progress: Callable[[float], None] = lambda done: None,
     ) -> None:
-        """`pages` are addresses where nodes tell of themselves over HTTP. `progress` is told how many of the STEPS are
-        done."""
+        """`pages` are HTTP addresses of nodes. `progress` receives the number of completed STEPS."""
         self._bootstrap = bootstrap
         self._settings = settings._replace(
             request_timeout_s=min(settings.request_timeout_s, RETRY_TIMEOUT_S),
@@ -130,7 +129,7 @@ class SnapshotCollector:
         snapshot.brokers, snapshot.topics = brokers_of(response), topics_of(response)
 
     def _reach_brokers(self, tried: dict[Address, Probe]) -> None:
-        """Tries each advertised address, unless it has been tried as one to begin with."""
+        """Probes each advertised address that was not already probed as a bootstrap address."""
         addresses = {broker.id: Address(broker.host, broker.port) for broker in self.snapshot.brokers}
         new = [each for each in dict.fromkeys(addresses.values()) if each not in tried]
         tried = tried | probe_all(new, self._settings)
@@ -142,7 +141,7 @@ class SnapshotCollector:
         try:
             found = describe_brokers(client, include_fenced=True)
         except (UnsupportedApiError, RefusedError):
-            return  # An older cluster does not tell.
+            return  # Older clusters do not list fenced brokers.
         self.snapshot.brokers += [
             Broker(id=each.broker_id, host=each.host, port=each.port, rack=each.rack, is_fenced=True)
             for each in found
@@ -194,7 +193,7 @@ class SnapshotCollector:
             self.snapshot.quorum = Quorum(
                 leader=quorum.leader_id, voters=_voters(quorum.current_voters), observers=_voters(observers_of(quorum))
             )
-            # The leader has fetched and caught up at the moment in which it answers.
+            # The leader's own fetch and caught-up timestamps are the time of its response.
             leader = next((each for each in self.snapshot.quorum.voters if each.id == quorum.leader_id), None)
             if leader is not None and leader.last_fetch_ms >= 0:
                 self._add_clock(f"controller {leader.id}", leader.last_fetch_ms, begun_ms, ended_ms)
@@ -240,7 +239,7 @@ class SnapshotCollector:
                     orphans[topic.name, each.number].heirs = each.heirs
 
     def _ask_clocks(self, client: Client) -> None:
-        """Looks for records from the future in the internal topics: coordinators write them, by their own clocks."""
+        """Looks for future timestamps in the internal topics, which coordinators write by their own clocks."""
         for broker in reachable(self.snapshot):
             led = led_partitions(self.snapshot, broker.id)
             wanted = dict.fromkeys([each for each in led if each.topic in INTERNAL], MAX_TIMESTAMP)
@@ -254,7 +253,7 @@ class SnapshotCollector:
             if ahead_ms > 0:
                 self.snapshot.clocks.append(Clock(of=f"broker {broker.id}", ahead_ms=ahead_ms, is_least=True))
 
-    # Beside the protocol.
+    # Sources other than the Kafka protocol.
 
     def _read_pages(self) -> None:
         if self._pages:

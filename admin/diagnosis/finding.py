@@ -1,4 +1,4 @@
-"""One thing that is wrong, and what to do about it."""
+"""A problem and its remedy."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ class Severity(Enum):
     CRITICAL = "critical"
     """Something does not work, or records may be lost."""
     WARNING = "warning"
-    """It works, and will not for long, or not if one more thing fails."""
+    """It works now, but will stop soon or at the next failure."""
     NOTE = "note"
-    """It could not be looked at. Nothing is known to be wrong."""
+    """A check could not run. No problem is known."""
 
 
 class Finding(NamedTuple):
     kind: str
-    """A name for programs, which stays the same."""
+    """A stable identifier for programs."""
     severity: Severity
     text: str
     remedy: str
-    """What to do: a command to copy, or the line of a file, wherever there is one."""
+    """The fix: where possible, a command or a configuration line to copy."""
 
 
 def some(names: Iterable[object]) -> str:
-    """Returns the first of the names, and how many more there are."""
+    """Returns the first few names and the number of the rest."""
     return some_of(names, NAMED_MAX)

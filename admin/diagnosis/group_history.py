@@ -1,9 +1,9 @@
-"""Who came and who went when groups rebalanced, from what their coordinators have written to `__consumer_offsets`.
+"""Reconstructs rebalances, with the members that joined and left, from the records of `__consumer_offsets`.
 
-A coordinator writes a record for each generation of a classic group, with its members; for a group of the newer
-protocol (KIP-848), a share group or a streams group a record for each member that comes or goes, and one for the new
-epoch behind them. So Apache Kafka's clusters tell this as well, as far back as the log reaches. Whether a member has
-left or has fallen silent is not written."""
+For a classic group, the coordinator writes one record per generation, with its members. For a consumer (KIP-848), share
+or streams group, it writes one per member that joins or leaves, followed by one for the new epoch. So this also works
+with Apache Kafka, as far back as the log reaches. The records do not distinguish leaving from a session timeout.
+"""
 
 from __future__ import annotations
 
@@ -60,15 +60,15 @@ class Rebalance(NamedTuple):
     generation: int
     timestamp_ms: int
     joined: list[Member] | None
-    """None where nothing before it is known to compare with; the same goes for `left`."""
+    """None if no earlier generation is known; the same holds for `left`."""
     left: list[Member] | None
     members: int
     is_harmless: bool = False
-    """Members of a share group give nothing up, so none of them stops."""
+    """Members of a share group revoke nothing, so none of them pauses."""
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
-    """Yields the rebalances that a part of a log tells of, in order."""
+    """Yields the rebalances in a range of the log, in order."""
     classic: dict[str, GroupMetadataValue] = {}
     members: dict[str, dict[str, Member]] = {}
     changes: dict[str, tuple[list[Member], list[Member]]] = {}
@@ -120,7 +120,7 @@ def _members(value: GroupMetadataValue) -> dict[str, Member]:
 
 
 def _decode_record(record: Record) -> tuple[Message, Message | None] | None:
-    """Returns the key and the value of a record about a group's members; None for others."""
+    """Returns the key and value of a membership record; None for other records."""
     key = record.key
     if key is None or int.from_bytes(key[:2], "big") not in _TYPES:
         return None

@@ -1,4 +1,4 @@
-"""What nodes tell over HTTP: ours all that `/diagnosis` has, Apache Kafka's what a JMX exporter beside them has."""
+"""Reads node details over HTTP: `/diagnosis` from Barnabas, or the metrics of a JMX exporter from Apache Kafka."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _SAMPLE: Final = re.compile(rb"^(process_open_fds|process_max_fds)(?:\{[^}]*\})?
 
 
 class NodePage(NamedTuple):
-    """What one node has told. `facts` is empty where it is not one of ours."""
+    """The details of one node. `facts` is empty unless it is a Barnabas node."""
 
     address: Address
     ahead_ms: int
@@ -40,7 +40,7 @@ class NodePage(NamedTuple):
 
 
 def node_page(address: Address) -> NodePage | None:
-    """Returns what a node tells; None where nobody answers there who is one."""
+    """Returns the page at an address; None if no node responds there."""
     try:
         begun_ms = time.time() * 1000
         status, date, body = get(address, "/diagnosis")
@@ -48,7 +48,7 @@ def node_page(address: Address) -> NodePage | None:
         if status == 200 and body.startswith(b"{"):
             facts = msgspec.json.decode(body)
             descriptors = facts["descriptors"]
-            # Making the page takes longer than sending it, and its clock is read in between.
+            # Building the page takes longer than sending it, and the node reads its clock in the middle.
             ahead_ms = facts["now_ms"] - (begun_ms + ended_ms) / 2
             precision_ms = round((ended_ms - begun_ms) / 2)
             return NodePage(address, round(ahead_ms), precision_ms, descriptors["used"], descriptors["limit"], facts)
@@ -59,21 +59,21 @@ def node_page(address: Address) -> NodePage | None:
     found = {match[1]: round(float(match[2])) for match in _SAMPLE.finditer(body)}
     if status != 200 or b"process_open_fds" not in found:
         return None
-    # The date of an answer has no parts of a second.
+    # The Date header has whole seconds only.
     ahead_ms = 0 if date is None else date + 500 - ended_ms
     return NodePage(address, round(ahead_ms), 1000, found[b"process_open_fds"], found.get(b"process_max_fds"), {})
 
 
 class NodePages:
-    """The pages of a cluster's nodes, each read when somebody asks for it."""
+    """The pages of a cluster's nodes, each fetched on demand."""
 
     def __init__(self, client: Client, told: Sequence[Address]) -> None:
-        """`told` are the addresses that the user has named; without them, the settings of the brokers say."""
+        """`told` are the addresses that the user gave. Without any, they come from the brokers' settings."""
         self._client = client
         self._told = told
 
     def of(self, broker: int) -> dict[str, Any]:
-        """Returns what the node of a broker tells; nothing where it is none of ours, or cannot be reached."""
+        """Returns the facts of a broker's node; empty if it is not Barnabas or is unreachable."""
         if self._told:
             pages = (node_page(address) for address in self._told)
             return next((each.facts for each in pages if each is not None and each.facts.get("node") == broker), {})
@@ -88,8 +88,7 @@ class NodePages:
 
 
 def own_page(broker: int, host: str, configs: Mapping[str, str]) -> NodePage | None:
-    """Returns the page of a broker of ours, if its settings name one that can be reached from here. `host` is what it
-    advertises."""
+    """Returns a Barnabas broker's page, if its settings name a reachable address. `host` is its advertised host."""
     port, bound = int(configs.get("metrics.port") or 0), configs.get("metrics.host", "")
     is_local = bound.startswith(LOCAL)
     if port <= 0 or (is_local and not is_local_host(host)):
@@ -104,14 +103,14 @@ def is_local_host(host: str) -> bool:
     try:
         family, _, _, _, found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)[0]
         with socket.socket(family, socket.SOCK_DGRAM) as trial:
-            trial.bind((found[0], 0))  # Only addresses of this machine can be had. Nothing is sent.
+            trial.bind((found[0], 0))  # Only local addresses can be bound. Nothing is sent.
             return True
     except (OSError, UnicodeError):
         return False
 
 
 def get(address: Address, path: str) -> tuple[int, int | None, bytes]:
-    """Returns the status of an answer, its date in milliseconds, and what it holds. Raises OSError or HTTPException."""
+    """Returns the response's status, date in milliseconds, and body. Raises OSError or HTTPException."""
     connection = HTTPConnection(address.host, address.port, timeout=TIMEOUT_S)
     try:
         connection.request("GET", path)

@@ -1,8 +1,7 @@
-"""Tries an address as a client does, and tells what is the matter with it.
+"""Connects to an address as a client would, and classifies the failure.
 
-First the way that the client's settings say: name, connection, TLS, login, a first request. Where that fails, the port
-is asked in other ways what it speaks: a listener of TLS and a client without it, or the reverse, only see that the
-other side says something strange or nothing at all.
+It first follows the client's settings: DNS, connection, TLS, authentication, first request. If that fails, it tries
+other protocols on the port, because a TLS mismatch shows only as garbage or silence.
 """
 
 from __future__ import annotations
@@ -26,12 +25,12 @@ from protocol.schema import UnsupportedVersionError
 
 AT_ONCE: Final = 16
 STEP_S: Final = 3.0
-"""How long a step may take: a connection, or an answer."""
+"""The timeout of one step: a connection or a response."""
 _METADATA: Final = 3
 
 
 def probe_all(addresses: Sequence[Address], settings: Settings) -> dict[Address, Probe]:
-    """Tries all addresses, several at a time."""
+    """Probes the addresses concurrently."""
     if not addresses:
         return {}
     with ThreadPoolExecutor(min(AT_ONCE, len(addresses))) as pool:
@@ -59,10 +58,10 @@ def probe(address: Address, settings: Settings) -> Probe:
 
 
 class _Attempt(NamedTuple):
-    """How far a client came. Without an error it had its answer."""
+    """How far a connection attempt got. No error means that it received a response."""
 
     agreed: bool = False
-    """Whether the other side has told its versions, and accepted a login if there is one."""
+    """Whether ApiVersions and, if configured, authentication succeeded."""
     is_controller: bool = False
     error: Exception | None = None
 
@@ -96,7 +95,7 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     if protocol in OVER_TLS and not speaks_tls and plain.agreed:
         return Outcome.NO_TLS, said
     if protocol in OVER_SASL and isinstance(error, AuthenticationError | UnsupportedVersionError):
-        # A listener without logins answers whoever asks, and refuses the handshake of a login.
+        # A listener without SASL serves anonymous clients and rejects the SASL handshake.
         return (Outcome.NO_LOGIN if plain.agreed and plain.error is None else Outcome.LOGIN_FAILS), said
     if attempt.agreed and protocol not in OVER_SASL:
         return Outcome.WANTS_LOGIN, said
@@ -124,7 +123,7 @@ def _no_connection(error: OSError) -> Outcome:
 
 
 def _speaks_tls(address: Address) -> bool:
-    """Whether a handshake begins. One that ends with an alert does as well: only who speaks TLS sends those."""
+    """Whether a TLS handshake starts. An alert counts too, since only a TLS peer sends one."""
     try:
         _handshake(address).close()
         return True
@@ -148,7 +147,7 @@ def _certificate_end(address: Address) -> int | None:
 
 
 def _handshake(address: Address) -> ssl.SSLSocket:
-    """Returns a connection whose certificate nobody has checked: it is only looked at."""
+    """Returns a connection without verifying the certificate, which is only inspected."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

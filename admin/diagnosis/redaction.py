@@ -1,7 +1,6 @@
-"""Takes secrets out of what leaves a machine: out of settings by what their keys are, out of any text by how secrets
-look, and by what they are where a file has told them.
+"""Redacts secrets from data that leaves the machine: settings by key, and text by pattern and by known value.
 
-It hides too much rather than too little. What it does not know to be harmless among settings is hidden.
+It errs on the safe side: a setting is redacted unless it is known to be harmless.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from config.broker_changes import find_broker_key
 from config.definition import HIDDEN
 
 SHORTEST: Final = 4
-"""A secret that is shorter is not looked for in texts: it would be found everywhere."""
+"""Shorter secrets are not searched for in text, because they would match everywhere."""
 HARMLESS: Final = frozenset(
     {
         "bootstrap.servers",
@@ -27,23 +26,23 @@ HARMLESS: Final = frozenset(
         "security.protocol",
     }
 )
-"""Keys of clients, which the table of a broker's keys does not have."""
+"""Client keys, which are not in the table of broker keys."""
 
 _NAMES: Final = (
     "password", "passwd", "passphrase", "pwd", "secret", "credential", "token", "jaas", "salt",
     "api[._-]?key", "private[._-]?key", "access[._-]?key", "stored_?key", "server_?key",
 )  # fmt: skip
 _SECRET: Final = f"(?:{'|'.join(_NAMES)})"
-"""Is a part of the names of settings and options that hold secrets."""
+"""Matches a part of the name of a secret setting or option."""
 _KEY: Final = "[A-Z0-9 ]*PRIVATE KEY-----"
 _IN_KEYS: Final = string.ascii_letters + string.digits + "+/=\\ \r\n\t"
 _QUOTED: Final = r"""(?:"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?)"""
 _SUSPICIOUS: Final = (
     "pass", "pwd", "secret", "credential", "token", "jaas", "salt", "key", "user_", "bearer", "basic", "eyj", "://",
 )  # fmt: skip
-"""One of these is in every line that a pattern is for. Most lines of a log are spared the patterns so."""
+"""Every line that a pattern can match contains one of these, so most log lines skip the patterns."""
 _PATTERNS: Final = (
-    # A setting: to the end of its quotes, or of the line where it has none, for passwords may have blanks.
+    # A setting, up to the closing quote or else the end of the line, because passwords may contain spaces.
     (rf"""(?i)({_SECRET}[\w.-]*["']?\s*[=:]\s*)(?:{_QUOTED}|[^\s"'].*)""", rf"\1{HIDDEN}"),
     (rf"(?i)(--?[\w-]*{_SECRET}[\w-]*\s+)\S+", rf"\1{HIDDEN}"),
     # The users of PlainLoginModule.
@@ -52,9 +51,9 @@ _PATTERNS: Final = (
     (r"\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*", HIDDEN),
     (r"(\w://[^\s/:@]*:)[^\s/@]+@", rf"\1{HIDDEN}@"),
 )
-"""How secrets look in a line, and what is left of them."""
+"""Patterns of secrets in a line, with their replacements."""
 _PARTS: Final = re.compile(rf"(?i)(?:{_SECRET}[\w.-]*|\buser_[^\s=]+)\s*=\s*({_QUOTED}|[^\s;\"']+)")
-"""The secrets in a line of JAAS."""
+"""The secrets in a JAAS configuration."""
 
 
 def is_secret(key: str) -> bool:
@@ -70,15 +69,15 @@ class Redactor:
         self._known: set[str] = set()
         self._patterns = [(re.compile(pattern), replacement) for pattern, replacement in _PATTERNS]
         self.count = 0
-        """How much has been hidden."""
+        """The number of redactions."""
 
     def learn(self, properties: Mapping[str, str]) -> None:
-        """Learns the secrets in settings, so that they are found wherever else they stand."""
+        """Remembers the secret values of settings, to redact them wherever else they appear."""
         for key, value in properties.items():
             known = find_broker_key(key)
             if (known is not None and known.is_sensitive) or re.search(_SECRET, key, re.IGNORECASE):
                 parts = [value, *(part.strip("\"'") for part in _PARTS.findall(value))]
-                # Words that say nothing, such as those of a JAAS line, would take much else away with them.
+                # Common words, such as those of a JAAS line, would redact unrelated text.
                 self._known.update(
                     each
                     for part in parts
@@ -87,7 +86,7 @@ class Redactor:
 
     def text(self, text: str) -> str:
         """Returns a text without secrets."""
-        # The longest first: one may be a part of another.
+        # Longest first, because one may contain another.
         for secret in sorted(self._known, key=len, reverse=True):
             found = text.count(secret)
             if found:
@@ -105,7 +104,7 @@ class Redactor:
         return line
 
     def _without_keys(self, text: str) -> str:
-        """Takes private keys away, also what is left of them where a text begins or ends in the middle of one."""
+        """Removes private keys, including partial ones at the start or the end of the text."""
         if "PRIVATE KEY-----" not in text:
             return text
         for pattern in (rf"(?s)-----BEGIN {_KEY}.*?-----END {_KEY}", rf"-----BEGIN {_KEY}[\w+/=\s\\:,-]*"):
@@ -118,7 +117,7 @@ class Redactor:
         return f"{text[: end.start()].rstrip(_IN_KEYS)}{HIDDEN}\n{self._without_keys(text[end.end() :])}"
 
     def settings(self, entries: Iterable[tuple[str, str | None]]) -> dict[str, str | None]:
-        """Returns settings, with those hidden that are secrets or may be."""
+        """Returns the settings, with all possibly secret values redacted."""
         shown: dict[str, str | None] = {}
         for key, value in entries:
             if value and is_secret(key):

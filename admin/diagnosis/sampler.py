@@ -1,8 +1,7 @@
-"""Looks at a cluster again and again, for `barnabas top`: from the protocol alone, so that it works with any.
+"""Samples a cluster's offsets repeatedly, for `barnabas top` and the console. It uses only the Kafka protocol.
 
-A look is one request to each leader for the ends of its partitions, and one to each coordinator for the positions of
-its groups. Of many groups a look takes a portion, so that its work is bounded; what brokers and topics there are is
-asked anew every few looks, and after a failure.
+A sample takes one request per leader for the end offsets, and one per coordinator for the group offsets. With many
+groups, each sample covers only some, to limit its cost. Metadata is refreshed every few samples and after a failure.
 """
 
 from __future__ import annotations
@@ -25,10 +24,10 @@ from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
 METADATA_EVERY_SAMPLES: Final = 5
-"""The metadata is asked for with one look in so many."""
+"""Metadata is refreshed once in this many samples."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
-"""The same for brokers that have to be asked for one group at a time."""
+"""The same limit for brokers that accept only one group per request."""
 
 
 class ClusterSampler:
@@ -43,10 +42,10 @@ class ClusterSampler:
         self._types: dict[str, str] = {}
         self._turn = 0
         self.snapshot = Snapshot(taken_ms=0)
-        """The brokers and topics, as the last metadata had them."""
+        """The brokers and topics of the last metadata."""
 
     def look(self) -> OffsetSample:
-        """Raises ClientError where the cluster does not answer at all."""
+        """Raises ClientError if no broker responds."""
         if self._looks % METADATA_EVERY_SAMPLES == 0:
             self._refresh()
         self._looks += 1
@@ -80,14 +79,14 @@ class ClusterSampler:
             try:
                 told = self._client.ask(ListGroupsRequest(), ListGroupsResponse, broker.id)
             except ClientError:
-                continue  # It is told as silent where it leads anything.
+                continue  # It is reported as unresponsive if it leads a partition.
             groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
             self._types |= {each.group_id: each.group_type for each in told.groups}
         self._groups = groups
         self._positions = {group: each for group, each in self._positions.items() if group in groups}
 
     def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
-        """Reads the positions of the next portion of the groups."""
+        """Reads the offsets of the next batch of groups."""
         names = sorted(self._groups)
         start = self._turn if self._turn < len(names) else 0
         portion = names[start : start + GROUPS_AT_ONCE]
@@ -121,7 +120,7 @@ def _share_positions(
 
 
 def _positions_of(client: Client, broker: int, groups: list[str]) -> dict[str, dict[TopicPartition, int]]:
-    """Returns the positions of groups that one broker coordinates. Groups that it refuses to tell of are left out."""
+    """Returns the offsets of the groups of one coordinator, omitting those that it returns an error for."""
     make = OffsetFetchRequest.OffsetFetchRequestGroup
     try:
         request = OffsetFetchRequest(groups=[make(group_id=group, topics=None) for group in groups])

@@ -1,7 +1,7 @@
-"""All that `barnabas doctor` knows of a cluster at a moment, as JSON can keep it.
+"""The state of a cluster as `barnabas doctor` sees it, serializable as JSON.
 
-What could not be asked is absent, with the reason in `unknown`. Times are milliseconds since 1970 by the clock of the
-machine that asked, unless a field says otherwise.
+Parts that could not be collected are absent, with the reason in `unknown`. Times are milliseconds since 1970 by the
+collecting machine's clock, unless a field says otherwise.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class Struct(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 class Outcome(Enum):
-    """What became of an attempt to speak to an address as a client does."""
+    """The result of connecting to an address as a client."""
 
     ANSWERS = "answers"
     UNKNOWN_NAME = "unknown-name"
@@ -27,11 +27,11 @@ class Outcome(Enum):
     NO_ROUTE = "no-route"
     TIMEOUT = "timeout"
     SILENT = "silent"
-    """It accepts connections, and says nothing."""
+    """It accepts connections, but never responds."""
     WANTS_TLS = "wants-tls"
     NO_TLS = "no-tls"
     TLS_FAILS = "tls-fails"
-    """Both sides speak TLS, and one does not accept the other."""
+    """Both sides use TLS, but one rejects the other."""
     WANTS_LOGIN = "wants-login"
     NO_LOGIN = "no-login"
     LOGIN_FAILS = "login-fails"
@@ -46,9 +46,9 @@ class Probe(Struct):
     port: int
     outcome: Outcome
     said: str = ""
-    """What the other side said, or the system, in words."""
+    """The error text of the peer or of the operating system."""
     ips: list[str] = []
-    """The addresses that the name stands for, from here."""
+    """The IP addresses to which the name resolves on this machine."""
     certificate_ends_ms: int | None = None
     """When the certificate of its listener expires."""
 
@@ -77,7 +77,7 @@ class UnusableLog(Struct):
 
 
 class Uncleanable(Struct):
-    """A log that a node has tried to compact, and could not."""
+    """A log that the log cleaner failed to compact."""
 
     of: str
     partition: str
@@ -94,7 +94,7 @@ class Broker(Struct):
     supported: dict[str, int] = {}
     """The highest level of each feature that it supports."""
     configs: dict[str, str] = {}
-    """Its settings, as far as findings look at them."""
+    """The settings that the checks use."""
     log_dirs: list[LogDir] = []
 
 
@@ -104,7 +104,7 @@ class Partition(Struct):
     replicas: list[int]
     isr: list[int]
     heirs: list[int] = []
-    """Who may lead without a loss of records, where it has no leader and nobody is in sync."""
+    """The eligible leader replicas (ELR), if it has no leader and an empty ISR."""
 
 
 class Topic(Struct):
@@ -118,7 +118,7 @@ class Voter(Struct):
     id: int
     log_end_offset: int
     last_fetch_ms: int = -1
-    """By the clock of the active controller, and so is the next."""
+    """This and the next field use the active controller's clock."""
     caught_up_ms: int = -1
 
 
@@ -129,18 +129,18 @@ class Quorum(Struct):
 
 
 class Clock(Struct):
-    """How far another clock is ahead of the one here; negative where it is behind."""
+    """The offset of another clock from the local one; negative if it is behind."""
 
     of: str
     ahead_ms: int
     precision_ms: int = 0
-    """The truth is no farther off than this."""
+    """The maximum measurement error."""
     is_least: bool = False
-    """Whether it may be farther ahead: this is what records say that were written by it."""
+    """Whether this is only a lower bound, derived from record timestamps."""
 
 
 class OpenTransaction(Struct):
-    """A transaction that holds back the last stable offset of a partition, and what its coordinator knows of it."""
+    """A transaction that holds back a partition's last stable offset, with its state at the coordinator."""
 
     topic: str
     partition: int
@@ -153,25 +153,25 @@ class OpenTransaction(Struct):
     started_ms: int = -1
     timeout_ms: int = -1
     is_part: bool = False
-    """Whether its coordinator knows that this partition is a part of it, and will end it there."""
+    """Whether the coordinator lists this partition in the transaction, and so will write its marker."""
     is_confirmed: bool = False
-    """Whether it was still open once the coordinator had answered."""
+    """Whether it was still open after the coordinator responded."""
 
 
 class Group(Struct):
-    """A group that has rebalanced lately, or was rebalancing when it was looked at."""
+    """A group that has rebalanced recently or is rebalancing."""
 
     id: str
     generations: int = 0
-    """How many generations it has begun in `minutes`, which are the last ones."""
+    """The number of new generations in the last `minutes`."""
     minutes: float = 0.0
     states: list[str] = []
-    """Its states in looks over `seconds`."""
+    """Its states, sampled over `seconds`."""
     seconds: float = 0.0
     why: str = ""
-    """What its coordinator says of the last rebalance, where it tells."""
+    """The reason for the last rebalance, if the coordinator reports it."""
     not_ready: str = ""
-    """Why a streams group was still not ready at the last look."""
+    """Why a streams group was still not ready in the last sample."""
 
 
 class Snapshot(Struct):
@@ -185,7 +185,7 @@ class Snapshot(Struct):
     finalized: dict[str, int] = {}
     quorum: Quorum | None = None
     no_quorum: str = ""
-    """Why nobody could tell of the quorum, where that is because it has no leader."""
+    """The error of DescribeQuorum, if the cause is that the quorum has no leader."""
     clocks: list[Clock] = []
     descriptors: list[Descriptors] = []
     unusable_logs: list[UnusableLog] = []
@@ -194,7 +194,7 @@ class Snapshot(Struct):
     groups: list[Group] = []
     has_share_groups: bool = False
     unknown: dict[str, str] = {}
-    """Why a part could not be looked at, by its name."""
+    """The reason why a part could not be collected, by its name."""
 
 
 def to_json(snapshot: Snapshot) -> bytes:

@@ -1,5 +1,4 @@
-"""Looks for groups that do not come to rest: in what coordinators have written lately, and at those that are
-rebalancing now."""
+"""Finds groups that keep rebalancing, from recent coordinator records and by watching current rebalances."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ _WATCHED: Final = RESTLESS | {NOT_READY}
 RECENT_MS: Final = 10 * 60 * 1000
 RECORDS: Final = 2_000
 BYTES_MAX: Final = 512 << 10
-"""So much is read of the end of each partition."""
+"""Only this much of the end of each partition is read."""
 LOOK_S: Final = 6.0
 PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100
@@ -35,7 +34,7 @@ def collect_unstable_groups(client: Client, snapshot: Snapshot) -> None:
     groups: dict[str, Group] = {}
     for group, recent in _recent_rebalances(client, snapshot).items():
         if not recent[-1].members:
-            continue  # Its consumers have all ended, and that is all there was to it.
+            continue  # Its consumers have simply all stopped.
         minutes = (snapshot.taken_ms - min(each.timestamp_ms for each in recent)) / 60_000
         groups[group] = Group(
             id=group, generations=len(recent), minutes=round(max(minutes, 0.0), 1), why=_why(recent[-1])
@@ -68,8 +67,7 @@ def _list_groups(client: Client, brokers: list[int]) -> list[ListGroupsResponse.
 def _watch_unstable(
     client: Client, brokers: list[int], listed: list[ListGroupsResponse.ListedGroup]
 ) -> dict[str, tuple[list[str], float]]:
-    """Watches the groups that are rebalancing or not ready at the first look, until all of them have come to rest or
-    LOOK_S is over."""
+    """Watches the groups that are rebalancing or not ready, until all are stable or LOOK_S has passed."""
     watched = {each.group_id: [each.group_state] for each in listed if each.group_state in _WATCHED}
     watched = dict(list(watched.items())[:LOOKED_AT_MAX])
     begun_s = time.monotonic()
@@ -83,7 +81,7 @@ def _watch_unstable(
 
 
 def _recent_rebalances(client: Client, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
-    """Returns the rebalances of the last minutes, as far as the ends of the partitions tell."""
+    """Returns the rebalances of the last minutes that the ends of the partitions contain."""
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
     leaders: defaultdict[int, list[TopicPartition]] = defaultdict(list)
     reached = {each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS}
@@ -103,7 +101,7 @@ def _recent_rebalances(client: Client, snapshot: Snapshot) -> dict[str, list[Reb
 def recent_rebalances(
     client: Client, leader: int, partition: TopicPartition, records: int = RECORDS, bytes_max: int = BYTES_MAX
 ) -> list[Rebalance]:
-    """Returns what the last records of a partition of `__consumer_offsets` tell of rebalances."""
+    """Returns the rebalances in the last records of a `__consumer_offsets` partition."""
     nowhere = Offset(0, -1)
     end = offsets_from(client, leader, {partition: LATEST}).get(partition, nowhere).offset
     if end == 0:
@@ -112,7 +110,7 @@ def recent_rebalances(
     try:
         return list(rebalances(tail(client, leader, partition, max(start, end - records), end, bytes_max)))
     except ClientError:
-        return []  # Not everybody may read this topic.
+        return []  # The user may not be authorized to read this topic.
 
 
 def _why(last: Rebalance) -> str:

@@ -1,5 +1,5 @@
-"""Why a group, a partition or a transaction is as it is: a file each.
+"""Explains the state of a group, a partition or a transaction.
 
-`look` asks the cluster for the facts, and `sentences`, which is pure, says what follows from them. What only a node of
-ours knows comes from its page (`node_pages.py`); without one the sentences say what is not known.
+In each module, `collect_facts` queries the cluster and the pure `sentences` explains the facts. Details that only
+Barnabas nodes have come over HTTP (`node_pages.py`); without them, the explanation names the gap.
 """

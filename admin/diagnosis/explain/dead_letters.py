@@ -19,7 +19,7 @@ from protocol.features import SHARE_VERSION
 class DeadLetters(msgspec.Struct, kw_only=True):
     topic: str
     obstacle: str | None = None
-    """The reason why records are set aside without the topic."""
+    """The reason why records are archived without being written to the topic."""
     has_leaders: bool = True
     refusal: str | None = None
     """The reason why the topic could not be checked."""

@@ -1,4 +1,4 @@
-"""Who caused the last rebalance of a group, what it waits for, and why it lags."""
+"""Explains a group: the cause of its last rebalance, the members that it waits for, and its lag."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
-"""So much of the end of the group's partition is read."""
+"""Only this much of the end of the group's `__consumer_offsets` partition is read."""
 BETWEEN_LOOKS_S: Final = 1.0
 LAGGING_NAMED: Final = 5
 
@@ -37,12 +37,12 @@ class Lag(msgspec.Struct, kw_only=True):
     position: int
     records: int
     reader: str | None = None
-    """The member that reads it; None where nobody does."""
+    """The assigned member, if any."""
     has_leader: bool = True
     is_held_back: bool = False
-    """Whether what it lacks is in a transaction that is open."""
+    """Whether the unread records are in an open transaction."""
     has_moved: bool = False
-    """Whether its position has moved between two looks."""
+    """Whether the committed offset moved between two samples."""
 
 
 class Uncommitted(msgspec.Struct, kw_only=True):
@@ -50,7 +50,7 @@ class Uncommitted(msgspec.Struct, kw_only=True):
 
     partition: str
     records: int
-    """All that it holds. The group may begin before them or behind them."""
+    """All records of the partition. The group may start before or after them."""
     reader: str | None = None
 
 
@@ -61,22 +61,22 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     coordinator: int
     members: list[str]
     is_simple: bool = False
-    """Whether it never had members, as its consumers choose their partitions themselves."""
+    """Whether it never had members, because its consumers assign partitions manually."""
     waits_for: list[str] = []
-    """The members that have not come to the newest assignment; only groups of the newer protocol tell."""
+    """The members that have not reached the target assignment. Classic groups do not report them."""
     rebalanced_ms: int | None = None
     generation: int | None = None
     joined: list[str] | None = None
     left: list[str] | None = None
     generations_seen: int = 0
-    """How many rebalances the log tells of, since `seen_since_ms`."""
+    """The number of rebalances in the log since `seen_since_ms`."""
     seen_since_ms: int | None = None
     reason: str | None = None
-    """What the coordinator itself says, where it is one of ours."""
+    """The rebalance reason, which only a Barnabas coordinator reports."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
     type: str | UnsetType = UNSET
-    """Groups of consumers have neither this nor the next four."""
+    """This field and the next four are unset for consumer groups."""
     protocol: str | UnsetType = UNSET
     """Of a classic group that reads no topics."""
     shares: list[queue.SharePartitionFacts] | UnsetType = UNSET
@@ -101,7 +101,8 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
             each.name
             for each in group.members
             if each.epoch is not None and group.epoch is not None and each.epoch < group.epoch
-            if group.type not in (SHARE, STREAMS)  # The one never waits, and the other names its tasks.
+            # A share group never waits, and a streams group reports tasks instead.
+            if group.type not in (SHARE, STREAMS)
         ],
     )
     _add_rebalances(facts, _rebalances(client, name))
@@ -148,7 +149,7 @@ def _add_rebalances(facts: GroupFacts, seen: Sequence[Rebalance]) -> None:
 
 
 def _uncommitted(client: Client, group: Group) -> list[Uncommitted]:
-    """Returns where the group has committed nothing though there are records, most first."""
+    """Returns the partitions with records but no committed offset, largest first."""
     found = [
         Uncommitted(
             partition=str(each.partition),
@@ -162,7 +163,7 @@ def _uncommitted(client: Client, group: Group) -> list[Uncommitted]:
 
 
 def _lags(client: Client, group: Group) -> list[Lag]:
-    """Returns where the group is behind, most first. It looks twice at those, to see whether it reads."""
+    """Returns the lagging partitions, largest lag first. Samples them twice to see whether the group makes progress."""
     positions = committed(client, group.id)
     there = leaders(client, {each.topic for each in positions})
     ends: dict[TopicPartition, int] = {}
@@ -234,7 +235,8 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
     changes = [f"{some(each)} {verb}" for each, verb in ((facts.left, "left"), (facts.joined, "joined")) if each]
     if changes:
         text += f": {' and '.join(changes)}"
-    elif facts.joined is not None and facts.type not in (SHARE, STREAMS):  # Their coordinators begin epochs too.
+    # Their coordinators also bump the epoch on their own.
+    elif facts.joined is not None and facts.type not in (SHARE, STREAMS):
         text += ", with the same members: one of them joined again, with other topics or more partitions"
     yield f"{text}."
     if facts.reason is not None:

@@ -1,4 +1,4 @@
-"""What holds back the high watermark and the last stable offset of a partition, and which replicas are not in sync."""
+"""Explains a partition: why its high watermark and last stable offset lag, and which replicas are out of the ISR."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ class Replica(msgspec.Struct, kw_only=True):
     broker: int
     is_in_sync: bool
     is_there: bool
-    """Whether its broker serves."""
+    """Whether its broker is online."""
     log_end: int | None = None
     out_since_ms: int | None = None
     is_out_longer: bool = False
-    """Whether it was out already when the leader began to lead."""
+    """Whether it was already out of the ISR when the leader was elected."""
     last_fetch_ms: int | None = None
 
 
@@ -39,15 +39,15 @@ class PartitionFacts(msgspec.Struct, kw_only=True):
     leader: int | None
     replicas: list[Replica]
     heirs: list[int] = []
-    """Who may lead without a loss of records."""
+    """The eligible leader replicas (ELR), which can lead without losing records."""
     min_isr: int | None = None
     log_start: int | None = None
     high_watermark: int | None = None
     last_stable: int | None = None
     transactions: list[OpenTransaction] = []
-    """The open ones, the one that holds back the last stable offset first."""
+    """The open transactions. The first one holds back the last stable offset."""
     has_history: bool = False
-    """Whether the leader tells since when replicas are out."""
+    """Whether the leader reports when replicas left the ISR."""
 
 
 def collect_facts(client: Client, partition: TopicPartition, asked_ms: int, pages: NodePages) -> PartitionFacts:
@@ -86,7 +86,7 @@ def _ask_ends(client: Client, partition: TopicPartition, facts: PartitionFacts) 
             try:
                 told = offsets_from(client, replica.broker, latest, replica_id=ANY_REPLICA).get(partition)
             except ClientError:
-                told = None  # What others know is worth telling without it.
+                told = None  # The other facts are useful without it.
             replica.log_end = None if told is None else told.offset
     if facts.leader is None:
         return
@@ -202,7 +202,7 @@ def _last_stable(facts: PartitionFacts) -> Iterator[str]:
 
 
 def transaction_text(each: OpenTransaction, now_ms: int) -> str:
-    """Says who holds the offset back, and what will end it."""
+    """Describes the transaction that holds back the offset, and how it will end."""
     who = f"producer {each.producer_id}"
     if each.transactional_id is not None:
         who = f"{each.transactional_id} ({who})"

@@ -1,6 +1,6 @@
-"""The records that a share group has left: which are handed out to whom, how often, and since when.
+"""Explains a share group's backlog: which member has acquired which records, how often, and since when.
 
-Kafka's protocol shows only start offsets and lag. The records in flight come from the pages of the leaders.
+Kafka's protocol shows only start offsets and lag. The in-flight records come from the leaders' `/diagnosis` pages.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ RUNS_NAMED: Final = 10
 
 
 class InFlightRange(msgspec.Struct, kw_only=True):
-    """Neighbouring records that are in flight in the same way."""
+    """Consecutive in-flight records with the same state."""
 
     first: int
     last: int
@@ -42,14 +42,14 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     partition: str
     start_offset: int | None
     records: int | None
-    """The number of records that are not done; None while the group has no start offset."""
+    """The number of unfinished records; None while the group has no start offset."""
     members: int
     has_leader: bool
     runs: list[InFlightRange] | None = None
     """None where the leader does not show them."""
     more_runs: int = 0
     is_full: bool = False
-    """Whether the leader hands out no new records until the oldest are done."""
+    """Whether the in-flight limit is reached, so that no new records are delivered until the oldest are done."""
 
 
 def collect_facts(client: Client, group: Group, pages: NodePages) -> list[SharePartitionFacts]:

@@ -16,12 +16,12 @@ TASKS_NAMED: Final = 10
 
 
 class WaitingTask(msgspec.Struct, kw_only=True):
-    """An active task that has not reached the member to which it is assigned."""
+    """An active task that its assigned member does not own yet."""
 
     task: str
     target: str
     holder: str | None
-    """The member that has to give it up first."""
+    """The member that must revoke it first."""
 
 
 class StreamsFacts(msgspec.Struct, kw_only=True):
@@ -35,7 +35,7 @@ class StreamsFacts(msgspec.Struct, kw_only=True):
 
 
 def collect_facts(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
-    """`status` is the cause that a coordinator of ours gives its members."""
+    """`status` is the cause that a Barnabas coordinator sends to the members."""
     workers = [(each.name, each.worker) for each in group.members if each.worker is not None]
     holders = {task: name for name, worker in workers for task in worker.tasks.active}
     return StreamsFacts(

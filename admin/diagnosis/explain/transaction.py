@@ -1,4 +1,4 @@
-"""What a transaction waits for, and whom it keeps waiting."""
+"""Explains a transaction: why it has not ended, and which consumers it blocks."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class TransactionFacts(msgspec.Struct, kw_only=True):
     timeout_ms: int
     partitions: list[str]
     open_in: list[str] = []
-    """The partitions whose leaders have not written its end."""
+    """The partitions whose leaders have not written its marker."""
     without_leader: list[str] = []
     last_write_ms: int | None = None
 
