@@ -1,7 +1,7 @@
-"""The check of a metadata log whose node is stopped: its records and snapshots, and what Raft and formatting keep.
+"""Checks a stopped node's metadata log: its records, snapshots, quorum state and bootstrap checkpoint.
 
-The segments are those of any log (fsck/checks). A clean stop says nothing of this log: every start reads it from
-the newest snapshot on. Without its vote, that snapshot or a record behind it, a node does not start.
+Its segments are checked like any log's (fsck/checks). A clean shutdown means nothing for this log: every start replays
+it from the newest snapshot. A node cannot start without its vote, that snapshot, or any later record.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ FROM_OTHERS: Final = (
 
 
 def check_metadata_log(files: ReadableFiles, directory: str, findings: Findings) -> MetadataReport:
-    """Check the directory of a metadata log, and bootstrap.checkpoint beside it."""
+    """Checks the folder of a metadata log, and bootstrap.checkpoint beside it."""
     return _MetadataCheck(files, directory, findings).run()
 
 
@@ -47,10 +47,10 @@ class _MetadataCheck:
         self._topics: dict[str, Uuid] = {}
         self._names: dict[Uuid, str] = {}
         self._replicas: dict[tuple[Uuid, int], tuple[list[int], list[Uuid]]] = {}
-        """The brokers of each partition, and their directories. Those of deleted topics may still be here."""
+        """The brokers and directories of each partition, possibly including deleted topics."""
         self._voters: dict[int, Uuid] = {}
         self._known_up_to = 0
-        """The end of the newest snapshot, which has told all before it."""
+        """The end offset of the newest snapshot, which covers all earlier records."""
         self._epoch = 0
         """The last one in the log."""
 
@@ -97,7 +97,7 @@ class _MetadataCheck:
             )
 
     def _replay(self, records: Iterable[Message]) -> None:
-        """Learn which topics there are, and where."""
+        """Tracks the topics and their replicas."""
         for record in records:
             if isinstance(record, TopicRecord):
                 self._topics[record.name] = record.topic_id

@@ -1,12 +1,12 @@
-"""Mends a metadata log where the node may do that alone, and tells the repair of other logs what the cluster knows.
+"""Repairs a metadata log if the node may do so on its own, and supplies cluster metadata to the repair of other logs.
 
-    what is damaged has a whole snapshot behind it      it goes
-    the node only follows                               all of it goes, and is fetched from the controllers
-    the node is the only controller                     what can be read goes into a new snapshot, where the log begins
-    there are other controllers                         nothing: a quorum must not forget what it has agreed on
+    a valid snapshot covers the damage     the damaged files are removed
+    the node is only an observer           the whole log is removed, and fetched from the controllers
+    the node is the only controller        the readable records become a new snapshot, where the log starts
+    there are other controllers            no repair: a quorum must not forget committed records
 
-A new snapshot also has the topics which only their folders tell of by now. Their settings are lost, so they keep all
-records until somebody says otherwise. The files are those of broker/metadata/raft_log.py.
+A new snapshot also includes topics that are known only from their folders. Their settings are lost, so they retain all
+records until reconfigured. The files are those of broker/metadata/raft_log.py.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from storage.leftovers import segment_files
 
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
-"""More than can have been given in the part of the log that is lost."""
+"""More than the lost part of the log can have allocated."""
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     "__consumer_offsets": {"cleanup.policy": "compact"},
     "__transaction_state": {"cleanup.policy": "compact"},
@@ -64,7 +64,7 @@ _REPLACE: Final = (
 
 
 def known_cluster(metadata: SalvagedMetadata, node_id: int | None) -> ClusterInfo:
-    """Return what the repair of the other logs has to know."""
+    """Returns the metadata that the repair of the other logs needs."""
     image = metadata.image
     others, places = {}, {}
     for topic, number, partition in image.topics.partitions():
@@ -94,8 +94,8 @@ def _is_only_voter(metadata: SalvagedMetadata, node_id: int) -> bool:
 
 
 class MetadataStep:
-    """One repair of the files of the metadata log. `repair` is called when a copy of the files is safe; afterwards the
-    log is opened and closed, as a start and a clean stop do."""
+    """One repair of the metadata log's files. `repair` is called once the backup is synced. The log is then opened and
+    closed, as by a start and a clean shutdown."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class MetadataStep:
         notes: Sequence[str] = (),
         now_ms: int | None = None,
     ) -> None:
-        """`names` are the files that go. Without a time, the log is not opened."""
+        """`names` are the files to remove. Without a time, the log is not opened."""
         self.directory = directory
         self.path = f"{directory}/{DIRECTORY_NAME}"
         self.text = text
@@ -150,7 +150,7 @@ def plan_metadata(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> tuple[list[Step], list[UnrepairedDamage]]:
-    """Say how to mend the metadata log in a log directory, given all that the check has found."""
+    """Plans the repair of a directory's metadata log from the findings of the check."""
     planner = _Planner(files, directory, metadata, reports, node_id, directory_ids, now_ms, is_alone=is_only_replica)
     return planner.plan(findings)
 
@@ -168,7 +168,7 @@ class _Planner:
         *,
         is_alone: bool,
     ) -> None:
-        """`is_alone` counts where nothing tells who votes."""
+        """`is_alone` applies if the voters are unknown."""
         self._files = files
         self._directory = directory
         self._path = f"{directory}/{DIRECTORY_NAME}"
@@ -203,7 +203,7 @@ class _Planner:
             if not self._is_alone:
                 return steps, [UnrepairedDamage(vote, "this controller has lost the record of its vote", _REPLACE)]
             names.append(QUORUM_STATE)
-        # What lies beside the batches is made anew from them.
+        # The auxiliary files are rebuilt from the batches.
         there = self._files.list_dir(self._path)
         names += [f"{base:020d}{suffix}" for base, suffix in segment_files(there) if suffix != ".log"]
         names += [LEADER_EPOCH_CHECKPOINT] if self._metadata.damaged_segments else []
@@ -213,7 +213,7 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Return the damaged files that can go without a loss, with all that is older; None if there are others."""
+        """Returns the damaged files, and all older ones, if they can be removed without loss; otherwise None."""
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out:
             return None
@@ -230,12 +230,12 @@ class _Planner:
         return names + [file_name(each) for each in metadata.whole_snapshots if each.offset < following[0]]
 
     def _is_torn_end(self) -> bool:
-        """Whether only the last batches are torn, which were never synced; the next start would cut them off."""
+        """Whether the only damage is a torn, unsynced tail, which the next start would truncate."""
         metadata = self._metadata
         is_last = metadata.damaged_segments == metadata.segments[-1:]
         return is_last and len(metadata.lost) == 1 and metadata.lost[0][1] + 1 == metadata.end_offset
 
-    # a log that begins anew
+    # rebuilding the log
 
     def _rebuild_log(self) -> MetadataStep:
         metadata = self._metadata
@@ -286,7 +286,7 @@ class _Planner:
         raw.freeze()
 
     def _votes_by_directory(self) -> bool:
-        """Whether the quorum is of kraft.version 1, whose voters stand in the log alone."""
+        """Whether the quorum uses kraft.version 1, which keeps the voters only in the log."""
         try:
             _, version = decode_quorum_state(self._files.read_bytes(f"{self._path}/{QUORUM_STATE}"))
         except (DecodeError, OSError):
@@ -299,7 +299,7 @@ class _Planner:
         return Endpoints({name: Address(each.host, each.port) for name, each in listeners.items()})
 
     def _with_folders(self, image: MetadataImage) -> tuple[MetadataImage, list[str]]:
-        """Add what only folders tell of, and return the names of topics that were not known any more."""
+        """Adds the topics and partitions that are known only from folders, and returns the names of the lost topics."""
         delta = MetadataDelta(image)
         if image.features.metadata_version_level is None:
             for feature, level in self._bootstrap_levels():
@@ -348,7 +348,7 @@ class _Planner:
 
 
 class _Removal:
-    """Removes a file that nobody needs."""
+    """Removes an unneeded file."""
 
     lost: Sequence[LostRecords] = ()
     notes: Sequence[str] = ()
@@ -368,7 +368,7 @@ class _Removal:
 
 
 def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
-    """Return the voters that the quorum-state file names, as it does before kraft.version 1."""
+    """Returns the voters in the quorum-state file, which lists them before kraft.version 1."""
     try:
         state, _ = decode_quorum_state(files.read_bytes(path))
     except (DecodeError, OSError):

@@ -1,8 +1,7 @@
-"""What can be read of a metadata log that may be damaged anywhere: the image, who votes, and which offsets are lost.
+"""Reads the intact parts of a damaged metadata log: the image, the voters and the lost offsets. Read-only.
 
-It begins with the newest snapshot that is whole, or with the beginning of the log, and goes on with every batch that is
-sound. Records that speak of something which was lost are left out. If no snapshot is whole, what is sound of the newest
-one counts. Nothing is written here.
+It starts from the newest valid snapshot or the start of the log, and applies every valid batch. Records that refer to
+something lost are skipped. If no snapshot is entirely valid, the valid parts of the newest are used.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _RECORDS_AT_A_TIME: Final = 10_000
 
 
 class SalvagedMetadata:
-    """What there is of the metadata log in `directory`."""
+    """The readable contents of the metadata log in `directory`."""
 
     def __init__(self, files: ReadableFiles, directory: str) -> None:
         self._files = files
@@ -41,18 +40,18 @@ class SalvagedMetadata:
         self.end_offset = 0
         self.epoch = 0
         self.timestamp = 0
-        """That of the last batch."""
+        """The timestamp of the last batch."""
         self.kraft_version = 0
         self.voters: VoterSet | None = None
-        """As records tell them, from kraft.version 1 on."""
+        """From the voters records, since kraft.version 1."""
         self.voter_ids: frozenset[int] = frozenset()
-        """As the latest leader named them, or else all controllers that have registered; empty if neither is left."""
+        """The voters that the latest leader named, or else all registered controllers; empty if both are lost."""
         self.lost: list[tuple[int, int]] = []
-        """The first and the last offset of each part of the log that cannot be read, where it matters."""
+        """The first and last offset of each unreadable range that matters."""
         self.left_out = 0
-        """How many records were left out because they speak of what was lost."""
+        """The number of records skipped because they refer to something lost."""
         self.is_beginning_lost = False
-        """Whether the log begins later, and nothing tells all that was before."""
+        """Whether the start of the log is missing and no snapshot covers it."""
         names = files.list_dir(directory) if files.is_dir(directory) else []
         self.segments = base_offsets_of(names)
         parsed = [each for name in names if (each := parse_file_name(name)) is not None]
@@ -60,7 +59,7 @@ class SalvagedMetadata:
         self.damaged_snapshots: list[OffsetAndEpoch] = []
         self.whole_snapshots = [each for each in self.snapshots if self._is_whole(each)]
         self.damaged_segments: list[int] = []
-        """Those with a part that cannot be read."""
+        """The segments with an unreadable range."""
         self._delta = MetadataDelta(EMPTY_IMAGE)
         self._count = 0
         self._transaction: list[Message] | None = None
@@ -97,7 +96,7 @@ class SalvagedMetadata:
                 self._read_snapshot(self.snapshots[-1])
         else:
             for each in self.whole_snapshots[:1]:
-                self._read_snapshot(each)  # What formatting wrote: the voters alone.
+                self._read_snapshot(each)  # Written by formatting; it has only the voters.
         self.end_offset = max(start, first_offset)
         for base_offset, following in zip_longest(self.segments, self.segments[1:]):
             self._read_segment(base_offset, following, start)

@@ -1,15 +1,15 @@
-"""Checks of data directories whose node is stopped: what is wrong, where, and what to do about it. Nothing is written.
+"""Read-only checks of a stopped node's log directories. Each finding has a location, a problem and a remedy.
 
-    log.py             one log, of which each of these looks at a part:
-      layout.py          the files that make up the log, and leftovers
-      segment.py         one segment; chain.py tells its batches apart, contents.py opens them, indexes.py follows the
-                         entries of its indexes
-      producer_files.py  snapshots and aborted transactions; producers.py replays the batches for them
-      epochs.py          the leader epochs
-    directory.py       a log directory with its checkpoints, and several directories of one node
-    findings.py        what comes of it; remedies.py, what to do
-    reading.py         the file system of the host, for reading only
+    log.py             one log, using:
+      layout.py          its files, and leftovers
+      segment.py         one segment: chain.py finds its batches, contents.py decodes them, indexes.py verifies its
+                         indexes
+      producer_files.py  producer snapshots and transaction indexes; producers.py replays the batches for them
+      epochs.py          the leader epoch checkpoint
+    directory.py       a log directory with its checkpoints, and all directories of one node
+    findings.py        the results; remedies.py has the advice
+    disk_reader.py     read-only access to the host's file system
 
-What is legal after a crash and what is damage follows from what the next start does (storage/log_loader.py). The
-metadata log has a check of its own on top of this one, in fsck/metadata_check.py. Kafka has no counterpart.
+The behaviour of the next start (storage/loading.py) defines which states are normal after a crash and which are damage.
+fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
 """

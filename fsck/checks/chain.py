@@ -1,11 +1,11 @@
-"""The batches of a segment, one behind the other, and the places where there is none.
+"""Scans a segment for its valid batches and the damaged ranges between them.
 
-A reader of a log stops where a batch is damaged. A check goes on, because it has to tell what else is wrong, and
-whether records are lost with the damage or only what a crash has torn. It finds the next sound batch by the length of
-the damaged one or, if that is damaged too, by looking for anything that is a batch with a matching checksum.
+A normal reader stops at a damaged batch. A check continues, to find further problems and to distinguish lost records
+from a torn write. It finds the next valid batch by the damaged one's length or, if that is damaged too, by searching
+for a batch with a matching CRC.
 
-The checksum of a batch does not cover its offset. An offset that was damaged upwards looks like the gap that compaction
-leaves, and only the next batch tells the two apart.
+The CRC does not cover the base offset. An offset that was corrupted upwards looks like a compaction gap, and only the
+next batch distinguishes the two.
 """
 
 from __future__ import annotations
@@ -38,23 +38,23 @@ _KNOWN_ATTRIBUTES_MAX: Final = 0x7F
 
 
 class DamagedRange(NamedTuple):
-    """A part of the file without a sound batch."""
+    """A range of the file without a valid batch."""
 
     position: int
     end: int
-    """Where the next sound batch begins, or the size of the file."""
+    """The position of the next valid batch, or the size of the file."""
     next_offset: int
-    """What the offset of a batch here would be at least."""
+    """The lowest offset that a batch here could have."""
     problem: str
 
 
 class BatchChain:
-    """Goes through the batches of one segment, once."""
+    """A single pass over the batches of one segment."""
 
     def __init__(self, file: File, size: int, base_offset: int, end_offset: int | None) -> None:
-        """`end_offset` is where the next segment begins, or the log ends, if that is known."""
+        """`end_offset` is the next segment's base offset or the log end offset, if known."""
         self.next_offset = base_offset
-        """The offset behind the last sound batch so far."""
+        """The offset after the last valid batch so far."""
         self._file = file
         self._size = size
         self._end_offset = end_offset
@@ -88,7 +88,7 @@ class BatchChain:
             yield self._judge(ahead, self._end_offset)
 
     def _judge(self, batch: RecordBatch, following_offset: int | None) -> RecordBatch | DamagedRange:
-        """Decide about a batch with a gap before it, by the offset that follows it."""
+        """Decides by the following offset whether a batch after a gap is valid."""
         if following_offset is not None and self.next_offset <= following_offset < batch.next_offset:
             problem = f"the offset {batch.base_offset} of a batch does not fit between those around it"
             return DamagedRange(batch.position, batch.position + batch.size, self.next_offset, problem)
@@ -96,7 +96,7 @@ class BatchChain:
         return batch
 
     def _read(self, position: int) -> RecordBatch | str:
-        """Return the batch at a position of the file, or what is wrong with it."""
+        """Returns the batch at a position, or its problem."""
         try:
             start = position - self._chunk_position
             batch = read_batch(self._chunk, start, len(self._chunk)) if start < len(self._chunk) else None
@@ -122,7 +122,7 @@ class BatchChain:
         self._chunk_position = position
 
     def _read_large(self, position: int) -> RecordBatch | str:
-        """Read a batch that is larger than a chunk, or torn. Only if its checksum matches it is worth the memory."""
+        """Reads a batch that is torn or larger than a chunk. It is loaded into memory only if its CRC matches."""
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:
             return f"a torn batch: the file ends {remaining} bytes behind its beginning"
@@ -136,7 +136,7 @@ class BatchChain:
         return "a batch changes while it is read" if batch is None else self._checked(batch, position)
 
     def _matches_checksum(self, position: int) -> bool:
-        """Whether what seems to be a batch is one, read piece by piece."""
+        """Verifies the CRC of a candidate batch, one chunk at a time."""
         head = self._file.pread(_PREFIX.size, position)
         if len(head) < _PREFIX.size:
             return False
@@ -153,14 +153,14 @@ class BatchChain:
         return found == int(old_crc if is_old else crc)
 
     def _resume(self, position: int) -> int:
-        """Return where the next sound batch begins, behind a damaged one; the size of the file if there is none."""
+        """Returns the position of the next valid batch after a damaged one, or the file size if there is none."""
         head = self._file.pread(LOG_OVERHEAD_BYTES, position)
         if len(head) == LOG_OVERHEAD_BYTES:
             following = position + LOG_OVERHEAD_BYTES + int.from_bytes(head[8:], "big", signed=True)
             if position < following < self._size and self._matches_checksum(following):
                 return following
         for start in range(position + 1, self._size - HEADER_BYTES + 1, CHUNK_BYTES):
-            # Pieces overlap by a header, so that one of them has each header whole.
+            # Chunks overlap by a header, so that every header is complete in one of them.
             piece = self._file.pread(min(CHUNK_BYTES + HEADER_BYTES - 1, self._size - start), start)
             found = piece.find(CURRENT_MAGIC, _MAGIC_POSITION)
             while 0 <= found < len(piece) - (HEADER_BYTES - _MAGIC_POSITION) + 1:

@@ -1,7 +1,7 @@
-"""The records inside a batch: whether they open, and are as many and stand where the header says.
+"""Checks that the records of a batch decode, and that their count and offsets agree with the header.
 
-Compaction takes records out of a batch and leaves the others at their offsets, so there may be fewer records than
-offsets. In a batch that is as its producer sent it, the compiled walk looks at them without making objects.
+Compaction removes records and keeps the others' offsets, so there may be fewer records than offsets. For a batch that
+is unchanged since it was produced, the C extension checks them without creating objects.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ DECOMPRESSED_BYTES_MAX: Final = 128 << 20
 
 
 def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
-    """Return what is wrong with the records of a batch that matches its checksum; None if they are sound."""
+    """Returns the problem with the records of a batch whose CRC matches; None if they are valid."""
     count, offsets_count = batch.records_count, batch.last_offset_delta + 1
     if not 0 <= count <= offsets_count:
         return FindingKind.DAMAGE, f"a batch of {count} records for {offsets_count} offsets"

@@ -1,6 +1,6 @@
-"""A log directory: whose it is, the logs in it, and the checkpoints that speak of them; and several of one node.
+"""Checks log directories: their identity, their logs and their checkpoints.
 
-What belongs to another node, or is in two directories, can only be told of all directories together.
+Directories of another node, and logs that exist twice, show only when all of a node's directories are compared.
 """
 
 from __future__ import annotations
@@ -52,17 +52,17 @@ class MetadataReport(NamedTuple):
 
 
 CheckMetadataLog = Callable[[ReadableFiles, str, Findings], MetadataReport]
-"""Checks the metadata log in a directory, which storage knows nothing of."""
+"""Checks the metadata log in a directory; the checks in this package know nothing of its records."""
 
 
 class DirectoryReport(NamedTuple):
     is_clean: bool
     logs: dict[TopicPartition, LogReport]
-    """All but the metadata log, and copies that are on their way."""
+    """All logs except the metadata log and future replicas."""
     size: int
     missing: Mapping[TopicPartition, int]
-    """Logs that are not there: a checkpoint tells up to which offset they had records. After an unclean stop they may
-    have been deleted, or moved elsewhere, unless `check_directories` finds that they belong here."""
+    """Missing logs, with the offset that a checkpoint shows they reached. After an unclean shutdown they may have been
+    deleted or moved, unless `check_directories` finds that they belong here."""
 
 
 class DirectoryCheck:
@@ -87,15 +87,16 @@ class DirectoryCheck:
         self._size = 0
         self._folders: dict[TopicPartition, str] = {}
         self._deleted: set[TopicPartition] = set()
-        """Those whose folder was set aside. After an unclean stop checkpoints may still speak of them."""
+        """Logs whose folder was renamed as deleted or stray. After an unclean shutdown, checkpoints may still list
+        them."""
         self._copies: set[TopicPartition] = set()
-        """Those that are on their way from another directory, which has the log still."""
+        """Future replicas, which are being copied from another directory that still has the log."""
         self._ends_reported: set[TopicPartition] = set()
-        """Logs of which a finding says that their end is missing."""
+        """Logs whose missing end has been reported."""
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-        """What the metadata log tells, if it is in this directory."""
+        """From the metadata log, if it is in this directory."""
 
     def run(self) -> DirectoryReport:
         recovery_points = self._read_offsets(RECOVERY_POINT_CHECKPOINT, "the next start reads all logs whole")
@@ -165,11 +166,11 @@ class DirectoryCheck:
         self._size += report.size
 
     def _report_nameless(self, folder: str) -> bool:
-        """Tell of a folder that should perhaps be a log. Returns whether it is one."""
+        """Reports a folder that looks like a log but is not named like one. Returns whether it is a log."""
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
         except OSError:
-            return False  # It is somebody else's.
+            return False  # It belongs to another program.
         if has_segments:
             self._findings.add(
                 FindingKind.NOTE, folder, "it has segments, but not the name of a partition; it is left alone"
@@ -191,7 +192,7 @@ class DirectoryCheck:
             return {}
 
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
-        """Tell of a log that ends before the offset of which a checkpoint speaks, unless that is known already."""
+        """Reports a log that ends before a checkpointed offset, unless that has been reported."""
         log = self._logs.get(name)
         if log is None or offset <= log.end_offset or name in self._ends_reported:
             return
@@ -205,7 +206,7 @@ class DirectoryCheck:
             self._report_short(FindingKind.DAMAGE, name, offset, told, COPY_ANEW)
 
     def _compare_log_start_offsets(self, offsets: dict[TopicPartition, int]) -> None:
-        # A power cut takes records that were deleted before they were synced. Those that are left were deleted too.
+        # A power failure can lose records that were deleted before being synced. The remaining ones were deleted too.
         remedy = "remove that line, or the next start empties the log" if self._is_clean else ""
         kind = FindingKind.DAMAGE if self._is_clean else FindingKind.REPAIR
         for name, offset in offsets.items():
@@ -213,7 +214,7 @@ class DirectoryCheck:
 
     def _compare_high_watermarks(self) -> None:
         offsets = self._read_offsets(REPLICATION_OFFSET_CHECKPOINT, "the node finds the offsets again")
-        # A power cut takes records that were committed and not synced. Other replicas have them.
+        # A power failure can lose committed records that were not synced. Other replicas have them.
         kind, remedy = (FindingKind.DAMAGE, COPY_ANEW) if self._is_clean else (FindingKind.REPAIR, "")
         for name, offset in offsets.items():
             told = f"by {REPLICATION_OFFSET_CHECKPOINT} it had committed records up to"
@@ -237,7 +238,7 @@ def check_directories(
     check_metadata_log: CheckMetadataLog,
     on_progress: Callable[[int], None] = nothing,
 ) -> dict[str, DirectoryReport]:
-    """Check the log directories of one node. Raises OSError if one cannot be listed."""
+    """Checks the log directories of one node. Raises OSError if one cannot be listed."""
     reports = {}
     topics: Mapping[str, Uuid] | None = None
     voters: dict[str, Mapping[int, Uuid]] = {}
@@ -278,7 +279,7 @@ def check_directories(
 
 
 def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryReport], findings: Findings) -> None:
-    """Tell of logs that the next start sets aside. They were copied here from another cluster, for example."""
+    """Reports stray logs, which the next start renames. They may have been copied from another cluster."""
     for path, report in reports.items():
         for name, log in report.logs.items():
             if log.topic_id not in (None, topics.get(name.topic)):
@@ -292,7 +293,7 @@ def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryR
 def _check_identities(
     files: ReadableFiles, voters: Mapping[str, Mapping[int, Uuid]], findings: Findings
 ) -> dict[str, MetaProperties]:
-    """Return whose directories these are, as far as they tell. `voters` has what the metadata log in each says."""
+    """Returns the identities of the directories, where readable. `voters` come from the metadata log in each."""
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():
         file = f"{path}/{META_PROPERTIES}"

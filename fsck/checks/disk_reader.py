@@ -1,7 +1,7 @@
-"""The files of a log directory as a check reads them: nothing can be written, and no file is too large or too odd.
+"""Read-only file access for checks, which is safe against huge files and special files.
 
-A check works on any `ReadableFiles`, a disk in memory among them. `DiskReader` is the file system of the host. It opens
-files for reading only, so that directories of other users and of read-only mounts can be checked.
+A check works on any `ReadableFiles`, including an in-memory disk. `DiskReader` opens the host's files read-only, so
+other users' directories and read-only mounts can be checked.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from typing import Final
 from storage.files import DiskFile, File
 
 SMALL_FILE_BYTES_MAX: Final = 256 << 20
-"""Indexes, snapshots and checkpoints are read whole. No node writes any that are as large as this."""
+"""Indexes, snapshots and checkpoints are read whole. No node writes one this large."""
 
 
 class DiskReader:
     """The file system of the host, for reading."""
 
     def open(self, path: str) -> File:
-        # Without O_NONBLOCK, opening a named pipe would wait for whoever writes to it.
+        # Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
         file = DiskFile(path, os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK))
         mode = os.fstat(file.fileno()).st_mode
         if not stat.S_ISREG(mode):

@@ -1,10 +1,10 @@
-"""The leader epochs of a log: those in its batches, and its leader-epoch-checkpoint held against them.
+"""Compares the leader epochs in a log's batches with its leader-epoch-checkpoint.
 
-Followers truncate by the file, so an entry that is wrong costs records later. An epoch without any batches is as it may
-be: its leader wrote none, or compaction has removed them.
+Followers truncate by that file, so a wrong entry loses records later. An epoch without batches is legal: its leader
+wrote none, or compaction removed them.
 
-The checksum of a batch does not cover its epoch. But epochs never fall in a log, so a single batch that stands out is
-the damaged one, and only what the next batch confirms says something about the file.
+The CRC does not cover a batch's epoch. But epochs never decrease in a log, so a single outlier is a damaged batch, and
+only an epoch that the next batch confirms is compared with the file.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from storage.files import ReadableFiles
 _NO_EPOCH: Final = -1
 _NEVER: Final = 2**63
 LEAP_MAX: Final = 1 << 16
-"""No leader has so many elections behind it since the batch before."""
+"""A larger jump in the epoch between two batches is implausible."""
 
 
 class _EpochSample(NamedTuple):
-    """A batch, and the epoch that it has."""
+    """A batch and its leader epoch."""
 
     path: str
     position: int
@@ -36,22 +36,22 @@ class _EpochSample(NamedTuple):
 
 
 class LeaderEpochCheck:
-    """Takes the batches of a log in order."""
+    """Receives the batches of a log in order."""
 
     def __init__(
         self, files: ReadableFiles, directory: str, findings: Findings, first_offset: int, end_offset: int | None
     ) -> None:
-        """The file has to be right from `first_offset` on, and before `end_offset` or (None) to the end of the log."""
+        """The file must be correct from `first_offset` up to `end_offset`, or to the end of the log if that is None."""
         self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
         self._findings = findings
         self._first_offset = first_offset
         self._end_offset = _NEVER if end_offset is None else end_offset
         self._epoch = _NO_EPOCH
-        """That of the latest batch which a later one has confirmed."""
+        """The epoch of the latest batch that a later one has confirmed."""
         self._unconfirmed: _EpochSample | None = None
         """The latest batch, if it is the only one so far with its epoch."""
         self._agrees_until = 0
-        """The file tells `_epoch` for all offsets before this one, or need not be asked."""
+        """Below this offset, the file is known to agree with `_epoch` or need not be consulted."""
         self._is_wrong = False
         """Whether the file is known to be wrong. One finding is enough."""
         self._slot = -1
@@ -59,7 +59,8 @@ class LeaderEpochCheck:
         self._is_there = entries is not None
         self._entries: Sequence[EpochEntry] = entries or ()
         if entries and end_offset is not None:
-            # Deleted records leave this file at once. A crash may come before the log's new start is written down.
+            # Deleting records trims this file at once, but a crash may precede the checkpoint of the new log start
+            # offset.
             self._first_offset = max(first_offset, entries[0].start_offset)
 
     def _read(self, files: ReadableFiles) -> list[EpochEntry] | None:
@@ -80,7 +81,7 @@ class LeaderEpochCheck:
     def add(self, path: str, batch: RecordBatch) -> None:
         epoch, offset = batch.partition_leader_epoch, batch.base_offset
         if epoch == _NO_EPOCH and batch.records_count == 0:
-            return  # A repair has put it where records were lost.
+            return  # A repair inserted it in place of lost records.
         if epoch == self._epoch:
             if self._unconfirmed is not None:
                 self._report_batch(self._unconfirmed)
@@ -93,12 +94,12 @@ class LeaderEpochCheck:
                 self._judge(unconfirmed, offset, epoch)
 
     def _judge(self, unconfirmed: _EpochSample, offset: int, epoch: int) -> None:
-        """Decide about a batch by the one that follows it."""
+        """Decides by the following batch whether a batch's epoch is valid."""
         if epoch != unconfirmed.epoch and not self._epoch < unconfirmed.epoch < epoch:
             self._report_batch(unconfirmed)
             return
         if unconfirmed.epoch < self._epoch:
-            self._report_batch(unconfirmed)  # The log goes on in an epoch from before.
+            self._report_batch(unconfirmed)  # The log continues in an earlier epoch.
         self._epoch = unconfirmed.epoch
         self._compare(unconfirmed.offset, unconfirmed.epoch)
         if epoch == unconfirmed.epoch:
@@ -107,7 +108,7 @@ class LeaderEpochCheck:
                 self._compare(offset, epoch)
 
     def _compare(self, offset: int, epoch: int) -> None:
-        """Ask the file for the epoch of an offset."""
+        """Compares the epoch of an offset with the file."""
         if offset < self._first_offset:
             self._agrees_until = self._first_offset
             return
@@ -118,7 +119,7 @@ class LeaderEpochCheck:
         if told == epoch:
             self._agrees_until = until
         elif told == _NO_EPOCH and self._entries:
-            # The crash that has lost the log's new start may lie before the last clean stop.
+            # The crash that lost the new log start offset may predate the last clean shutdown.
             self._first_offset = self._agrees_until = until
             problem = f"it begins at offset {until}, as after a crash that has undone a deletion of earlier records"
             self._findings.add(FindingKind.NOTE, self._path, problem, REMOVE, offset=offset)
@@ -130,7 +131,7 @@ class LeaderEpochCheck:
             self._findings.add(FindingKind.REPAIR, self._path, "it is missing; the next start writes it again")
 
     def _checkpoint_epoch(self, offset: int) -> tuple[int, int]:
-        """Return the epoch that the file has for an offset, and where the next one begins. Offsets must not fall."""
+        """Returns the file's epoch for an offset, and the start of the next epoch. Offsets must not decrease."""
         entries = self._entries
         while self._slot + 1 < len(entries) and entries[self._slot + 1].start_offset <= offset:
             self._slot += 1
@@ -138,7 +139,7 @@ class LeaderEpochCheck:
         return entries[self._slot].epoch if self._slot >= 0 else _NO_EPOCH, until
 
     def end(self) -> None:
-        """Decide about the last batch, if it alone has its epoch."""
+        """Judges the last batch, if no other has its epoch."""
         unconfirmed = self._unconfirmed
         if unconfirmed is None:
             return

@@ -1,6 +1,6 @@
-"""What a check finds: where, what is wrong, and what can be done about it.
+"""The results of a check: location, problem and remedy.
 
-A file that is full of rubbish would give a finding for every few bytes. So of each file only the first are told, and
+A file full of garbage would yield a finding every few bytes, so only the first findings of each file are reported and
 the rest are counted.
 """
 
@@ -16,11 +16,12 @@ FINDINGS_OF_A_FILE_MAX: Final = 20
 
 class FindingKind(Enum):
     DAMAGE = "damage"
-    """Records or settings are lost, or will be at the next start; or a node will answer wrongly, or not start."""
+    """Records or settings are lost, or will be at the next start; or the node will return wrong data or fail to
+    start."""
     REPAIR = "repair"
-    """The next start puts it right, and nothing is lost by that but what a crash has taken already."""
+    """The next start repairs it, without losing more than the crash already did."""
     NOTE = "note"
-    """It is as it may be, and good to know."""
+    """Legal, but worth knowing."""
 
 
 class Finding(NamedTuple):
@@ -28,15 +29,15 @@ class Finding(NamedTuple):
     path: str
     problem: str
     remedy: str = ""
-    """What whoever runs the node can do about it; empty where there is nothing to do."""
+    """Advice for the operator; empty if there is nothing to do."""
     position: int | None = None
-    """Where in the file the trouble begins, in bytes."""
+    """The byte position of the problem in the file."""
     offset: int | None = None
     """The first offset of the log that is affected."""
 
 
 class Findings:
-    """Collects findings, and hands each to `report` as it comes."""
+    """Collects findings, and passes each to `report` immediately."""
 
     def __init__(self, report: Callable[[Finding], None]) -> None:
         self._report = report
@@ -59,7 +60,7 @@ class Findings:
             self._report(Finding(kind, path, problem, remedy, position, offset))
 
     def end_of(self, path: str) -> None:
-        """Say how many more findings there are of a file that has been checked to its end."""
+        """Reports the number of suppressed findings of a completely checked file."""
         for kind in FindingKind:
             count = self._of_file.pop((kind, path), 0) - FINDINGS_OF_A_FILE_MAX
             if count > 0:

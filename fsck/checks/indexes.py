@@ -1,8 +1,8 @@
-"""The indexes by offset and by time, held against the batches that they point to.
+"""Verifies the offset index and the time index against the batches.
 
-Both are sparse, and any part of their entries is a correct index. What an entry says must be true, though, or a search
-that begins there skips records. An entry of Kafka's may stand for several batches that were appended at once: it has
-the position of the first and the offset of the last.
+Both are sparse, so any subset of entries is a valid index. But each entry must be correct, or a lookup that starts
+there skips records. An entry written by Kafka may cover several batches that were appended together: it has the
+position of the first and the offset of the last.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ _NEVER: Final = 2**63
 
 
 class WrongEntries:
-    """The entries of an index that are not true. The first is told, the others are counted."""
+    """The incorrect entries of an index. The first is reported, and the others are counted."""
 
     def __init__(self, entry_bytes: int) -> None:
         self.count = 0
         self.position = 0
-        """Where the first of them stands in the index."""
+        """The position of the first of them in the index."""
         self.offset = 0
         self.problem = ""
         self._entry_bytes = entry_bytes
@@ -39,7 +39,7 @@ class WrongEntries:
 
 
 class OffsetIndexCheck:
-    """Takes the batches of a segment in order."""
+    """Receives the batches of a segment in order."""
 
     def __init__(self, index: OffsetIndex) -> None:
         self.wrong = WrongEntries(offset_index.ENTRY_BYTES)
@@ -48,7 +48,7 @@ class OffsetIndexCheck:
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
-        """The offset of the latest entry, until the batch that ends with it has come."""
+        """The offset of the latest entry, until the batch that ends with it is seen."""
         self._next()
 
     def _next(self) -> None:
@@ -73,7 +73,7 @@ class OffsetIndexCheck:
             self.due = batch.position + 1  # The next batch may be the awaited one.
 
     def _pass_over(self, position: int, problem: str) -> None:
-        """Call all entries wrong that point before this position."""
+        """Marks all entries that point before this position as wrong."""
         index = self._index
         while self._slot < len(index.positions) and index.positions[self._slot] < position:
             offset = index.base_offset + index.relative_offsets[self._slot]
@@ -89,7 +89,7 @@ class OffsetIndexCheck:
             self._awaited = None
 
     def skip(self, end: int) -> None:
-        """Nothing can be said of entries that point into a damaged part, which ends here."""
+        """Skips the entries that point into a damaged range ending at `end`, since they cannot be verified."""
         positions = self._index.positions
         self._awaited = None
         while self._slot < len(positions) and positions[self._slot] < end:
@@ -102,13 +102,13 @@ class OffsetIndexCheck:
 
 
 class TimeIndexCheck:
-    """Takes the batches of a segment in order, up to the first that is damaged: it may be the newest."""
+    """Receives the batches of a segment in order, up to the first damaged one, which may have the largest timestamp."""
 
     def __init__(self, index: TimeIndex) -> None:
         self.wrong = WrongEntries(time_index.ENTRY_BYTES)
         self._index = index
         self.is_old = False
-        """Whether what there is is right, and the newest timestamp is missing."""
+        """Whether the entries are correct but the largest timestamp is missing."""
         self._slot = 0
         self._newest = NO_TIMESTAMP
 
@@ -134,7 +134,7 @@ class TimeIndexCheck:
             offset = index.base_offset + index.relative_offsets[slot]
             self.wrong.add(slot, offset, f"the segment ends before offset {offset}")
         if not self.wrong.count and index.last_entry[0] < self._newest:
-            # Retention goes by the last entry.
+            # Retention uses the last entry.
             self.is_old = True
             problem = f"the newest timestamp of the segment, {self._newest}, is missing"
             self.wrong.add(len(index), index.last_entry[1], problem)

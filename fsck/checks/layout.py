@@ -1,4 +1,4 @@
-"""Which files make up a log, as the next start will see them: what an interrupted operation left is not among them."""
+"""Finds the files of a log as the next start will see them, without the leftovers of interrupted operations."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ _MEANINGS: Final = {
 class SegmentFiles(NamedTuple):
     base_offset: int
     names: dict[str, str]
-    """The names of its files, by their suffix. One of a finished compaction still ends with `.swap`."""
+    """Its file names by suffix. Those from a finished compaction may still end with `.swap`."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether there are batches. Without them, indexes are worth nothing."""
+        """Whether it has a `.log` file, without which the indexes are useless."""
         return LOG in self.names
 
     def name_of(self, suffix: str) -> str:
-        """Return the name of a file of a segment that is whole, also of one that is missing."""
+        """Returns the name of one of the segment's files, even if that file is missing."""
         return self.names.get(suffix) or self.names[LOG].replace(LOG, suffix)
 
 
 def find_segments(files: ReadableFiles, directory: str, names: list[str], findings: Findings) -> list[SegmentFiles]:
-    """Return the segments in the order of their offsets, and tell of leftovers."""
+    """Returns the segments in offset order, and reports leftovers."""
     leftovers = leftovers_among(files, directory, names)
     swapped = finished_among(leftovers)
     _report(directory, leftovers, swapped, findings)

@@ -1,12 +1,12 @@
-"""One log: all segments, and what the log keeps beside them.
+"""Checks one log: its segments and its auxiliary files.
 
-After a clean stop everything has to be right. After an unclean one, the next start reads the log from the segment with
-the recovery point on, cuts it where the batches end, and makes anew what lies beside them; so of these segments only
-the batches are looked at. Below the recovery point everything was synced, and has to be there.
+After a clean shutdown everything must be correct. After an unclean one, the next start scans from the segment that
+holds the recovery point, truncates where the valid batches end, and rebuilds the auxiliary files; so only the batches
+of those segments are checked. Everything below the recovery point was synced and must be present.
 
-    a damaged part with sound batches behind it     damage: readers stop there, or a start cuts off what follows
-    the same at the end of a segment                what a crash has torn, if it lies beyond the recovery point
-    missing offsets                                 legal in every log: compaction leaves them
+    damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
+    damaged range at a segment's end       a torn write, if it is beyond the recovery point
+    missing offsets                        always legal: compaction leaves gaps
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _NAMED_MAX: Final = 3
 
 
 class LogState(NamedTuple):
-    """What files outside of a log tell of it."""
+    """The state of a log according to the directory's checkpoints and shutdown marker."""
 
     is_clean: bool = False
     """Whether the node was stopped cleanly."""
@@ -47,17 +47,17 @@ class LogReport(NamedTuple):
     start_offset: int
     end_offset: int
     is_end_reported: bool
-    """Whether a finding tells already that the end of the log is missing."""
+    """Whether a finding already reports that the end of the log is missing."""
     size: int
     topic_id: Uuid | None
 
 
 def nothing(_: object) -> None:
-    """For those who want to know nothing of batches or of progress."""
+    """The default callback for batches and progress."""
 
 
 class LogCheck:
-    """Checks the log in one directory; `run` does all of it."""
+    """Checks the log in one folder."""
 
     def __init__(
         self,
@@ -69,7 +69,8 @@ class LogCheck:
         look_at: Callable[[str, RecordBatch], None] | None = None,
         on_progress: Callable[[int], None] = nothing,
     ) -> None:
-        """`look_at` gets the path and each sound batch. `on_progress` is told how many more bytes have been checked."""
+        """`look_at` receives the path and each valid batch. `on_progress` receives the number of newly checked
+        bytes."""
         self._files = files
         self._directory = directory
         self._state = state
@@ -91,7 +92,7 @@ class LogCheck:
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
         self._is_cut = self._is_end_reported = False
-        """Whether the next start ends the log where the check has come to."""
+        """Whether the next start truncates the log at or before the current position."""
         self._has_snapshots = bool(snapshot_offsets(names))
         self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
         self._epochs = LeaderEpochCheck(
@@ -99,7 +100,7 @@ class LogCheck:
         )
 
     def _first_to_scan(self) -> int:
-        """Return the number of the first segment that the next start reads whole."""
+        """Returns the index of the first segment that the next start recovers."""
         if self._state.is_clean:
             return len(self._segments)
         return sum(segment.base_offset <= self._state.recovery_point for segment in self._segments[1:])
@@ -107,7 +108,7 @@ class LogCheck:
     def _usable_snapshots(self, names: Sequence[str]) -> list[int]:
         offsets = snapshot_offsets(names)
         if self._scanned_from < len(self._segments):
-            # Recovery makes the later ones anew.
+            # Recovery rebuilds the later ones.
             offsets = [offset for offset in offsets if offset <= self._segments[self._scanned_from].base_offset]
         return offsets
 
@@ -137,7 +138,7 @@ class LogCheck:
 
     @property
     def _end_offset(self) -> int | None:
-        """Where the log ends, if that is known."""
+        """The log end offset, if known."""
         return self._state.recovery_point or None if self._state.is_clean else None
 
     @property
@@ -164,11 +165,11 @@ class LogCheck:
             self._check_seam(segment, following)
 
     def _is_synced(self, offset: int) -> bool:
-        """Whether what the log had at this offset was on disk, so that no crash can have taken it."""
+        """Whether this offset was synced, so that no crash can have lost it."""
         return self._state.is_clean or offset < self._state.recovery_point
 
     def _check_end(self) -> None:
-        """A clean stop leaves a snapshot at the end of a log with producers, where records may be missing now."""
+        """Detects a missing end by the producer snapshot that a clean shutdown writes at the log end offset."""
         undecided = self._producers.first_undecided_offset
         if undecided is not None and self._state.is_clean and not self._has_snapshots:
             problem = "the snapshots of its producers are missing; without any, Apache Kafka forgets open transactions"
@@ -176,7 +177,7 @@ class LogCheck:
         beyond = self._producers.beyond
         if beyond is not None and self._state.is_clean and not self._is_end_reported:
             path, offset = beyond
-            if self._state.recovery_point <= self._next_offset:  # Otherwise the checkpoint tells the same.
+            if self._state.recovery_point <= self._next_offset:  # Otherwise the checkpoint reveals the same.
                 problem = f"the log ends at {self._next_offset}, before this snapshot was taken"
                 self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=offset)
                 self._is_end_reported = True
@@ -198,7 +199,7 @@ class LogCheck:
             self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
 
     def _is_marked_unsealed(self, segment: SegmentFiles) -> bool:
-        """As Segment.is_marked_unsealed tells."""
+        """Mirrors Segment.is_marked_unsealed."""
         sizes = {suffix: self._files.file_size(f"{self._directory}/{name}") for suffix, name in segment.names.items()}
         return sizes.get(TRANSACTION_INDEX) == 0 and not sizes.get(TIME_INDEX)
 
@@ -228,7 +229,7 @@ class LogCheck:
                 self._findings.add(FindingKind.REPAIR, path, "it is torn; the node writes it again")
             return None
 
-    # what is in the segments
+    # BatchVisitor
 
     def on_batch(self, path: str, batch: RecordBatch) -> None:
         self._producers.add(batch)

@@ -1,4 +1,4 @@
-"""The producer snapshots and the indexes of aborted transactions of one log, read and compared as the batches come."""
+"""Reads the producer snapshots and transaction indexes of one log, and compares them as the batches arrive."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ProducerFiles:
         first_offset: int,
         snapshots: Sequence[int],
     ) -> None:
-        """`snapshots` are the offsets of those that the next start may use, in order."""
+        """`snapshots` are the sorted offsets of the snapshots that the next start may use."""
         self._files = files
         self._directory = directory
         self._findings = findings
@@ -64,11 +64,11 @@ class ProducerFiles:
         self._producers.add(batch)
 
     def skip(self) -> None:
-        """A part of the log is damaged."""
+        """Called for a damaged range of the log."""
         self._producers.skip()
 
     def compare_snapshots(self, next_offset: int) -> None:
-        """Compare all snapshots up to this offset, before which all batches have come."""
+        """Compares all snapshots up to this offset. All earlier batches must have been added."""
         while self._due <= next_offset:
             path = self._path(self._snapshots.pop(0))
             try:
@@ -82,16 +82,16 @@ class ProducerFiles:
 
     @property
     def beyond(self) -> tuple[str, int] | None:
-        """The path and the offset of the next snapshot, which batches have not reached."""
+        """The path and offset of the next snapshot that the batches have not reached."""
         return (self._path(self._due), self._due) if self._snapshots else None
 
     @property
     def first_undecided_offset(self) -> int | None:
-        """Where the first transaction begins that is open still."""
+        """The first offset of the earliest open transaction."""
         return self._producers.first_undecided_offset
 
     def end_of_segment(self, segment: SegmentFiles, *, is_scanned: bool) -> None:
-        """`is_scanned` says that the next start makes the index anew, whatever is in it."""
+        """`is_scanned` means that the next start rebuilds the index regardless of its content."""
         path = f"{self._directory}/{segment.name_of(TRANSACTION_INDEX)}"
         entries: list[transaction_index.AbortedTransaction] = []
         if TRANSACTION_INDEX in segment.names and not is_scanned:

@@ -1,11 +1,10 @@
-"""What a log keeps of its producers, held against its batches: the `.snapshot` files and the aborted transactions.
+"""Verifies a log's producer snapshots and aborted transactions against its batches.
 
-The batches are replayed as recovery does it. At each snapshot the state must be the one that the snapshot tells; then
-the snapshot is the state from which the replay goes on. So one wrong file is one finding, and no more producers are in
-memory than the node had.
+The batches are replayed as in recovery. At each snapshot the state must equal the snapshot, and the replay then
+continues from the snapshot. So one wrong file gives one finding, and no more producers are in memory than the node had.
 
-Compaction removes batches, and retention the beginning of the log. Where offsets are missing, only that is wrong which
-no removal explains.
+Compaction removes batches, and retention removes the start of the log. Where offsets are missing, only differences that
+no removal explains are reported.
 """
 
 from __future__ import annotations
@@ -23,10 +22,10 @@ from storage.transaction_index import AbortedTransaction
 
 
 class ProducerCheck:
-    """Takes the batches of a log in order, and answers at its snapshots and at the end of each segment."""
+    """Receives the batches of a log in order, and is queried at each snapshot and at the end of each segment."""
 
     def __init__(self, files: ReadableFiles, directory: str, first_offset: int) -> None:
-        # Nothing is written as long as nobody asks the state for a snapshot.
+        # Nothing is written, because the state is never asked to take a snapshot.
         self._files = files
         self._directory = directory
         self._state = self._new_state()
@@ -64,7 +63,7 @@ class ProducerCheck:
         replay_batch(self._state, batch, self._aborted)
         if batch.is_control:
             if len(self._aborted) > count and self._has_gaps and batch.producer_id not in self._with_records:
-                # All that the transaction wrote is gone. The index may still tell of it, but nobody needs that.
+                # All records of the transaction are gone. The index may still list it, but need not.
                 self._needless.append(self._aborted.pop())
             self._with_records.discard(batch.producer_id)
         elif batch.is_transactional and batch.records_count:
@@ -74,25 +73,25 @@ class ProducerCheck:
         self._is_whole, self._has_gaps, self._has_segment_gaps = False, True, True
 
     def skip(self) -> None:
-        """A part of the log is damaged. Until the next snapshot, nothing is known of its producers."""
+        """Called for a damaged range. The producer state is unknown until the next snapshot."""
         self._state = self._new_state()
         self._is_start_known = False
         self._note_gap()
 
     @property
     def first_undecided_offset(self) -> int | None:
-        """Where the first transaction begins that is open still."""
+        """The first offset of the earliest open transaction."""
         return self._state.first_undecided_offset
 
     # snapshots
 
     def begin_with(self, data: bytes, offset: int) -> None:
-        """Begin the replay with the snapshot at `offset`. Raises DecodeError if it is none."""
+        """Starts the replay from the snapshot at `offset`. Raises DecodeError if it is invalid."""
         self._restart(decode_snapshot(data), offset)
 
     def compare(self, data: bytes, offset: int) -> str | None:
-        """Return what is wrong with the snapshot of `offset`, up to which all batches have come. Raises DecodeError if
-        it is none."""
+        """Returns the problem with the snapshot at `offset`, once all earlier batches are added. Raises DecodeError if
+        it is invalid."""
         entries = decode_snapshot(data)
         if offset != self._next_offset:
             self._note_gap()
@@ -128,7 +127,7 @@ class ProducerCheck:
         return None
 
     def _problem_with_missing(self, producer_ids: set[int]) -> str | None:
-        """Idle producers are forgotten, but not as long as a transaction of theirs is open."""
+        """Idle producers expire, but not while they have an open transaction."""
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:
                 return f"producer {producer_id} is missing, whose transaction is open"
@@ -137,8 +136,7 @@ class ProducerCheck:
     # aborted transactions
 
     def compare_aborted(self, entries: Sequence[AbortedTransaction]) -> tuple[str, int] | None:
-        """Compare the index of a segment, all batches of which have come. Returns what is wrong, and the offset of the
-        transaction's marker."""
+        """Compares a segment's transaction index after its last batch. Returns the problem and the marker's offset."""
         aborted, self._aborted = self._aborted, []
         is_known = self._is_start_known and not self._has_segment_gaps
         self._has_segment_gaps = False

@@ -1,4 +1,4 @@
-"""What to do about damage, in the words of the findings."""
+"""The remedy texts of the findings."""
 
 from __future__ import annotations
 

@@ -21,19 +21,19 @@ PROGRESS_BYTES: Final = 16 << 20
 
 
 class BatchVisitor(Protocol):
-    """Who wants to know what is in the segments of a log."""
+    """Receives the contents of a log's segments."""
 
     def on_batch(self, path: str, batch: RecordBatch) -> None:
-        """Called for each sound batch in order."""
+        """Called for each valid batch in order."""
         ...
 
     def on_break(self, path: str, broken: DamagedRange, following: RecordBatch | None) -> None:
-        """Called for each part without a sound batch, with the first sound one behind it."""
+        """Called for each damaged range, with the first valid batch after it."""
         ...
 
 
 def has_entries(files: ReadableFiles, directory: str, segment: SegmentFiles) -> bool:
-    """Whether an index tells that the segment has had batches. Apache Kafka leaves zeros behind the entries."""
+    """Whether an index shows that the segment once had batches. Apache Kafka pads indexes with zeros."""
     paths = [f"{directory}/{segment.names[suffix]}" for suffix in (INDEX, TIME_INDEX) if suffix in segment.names]
     return any(data.count(0) < len(data) for data in map(files.read_bytes, paths))
 
@@ -50,9 +50,8 @@ class SegmentCheck:
         is_scanned: bool,
         is_completed: bool,
     ) -> None:
-        """`end_offset` is that of the next segment, or where the log ends, if that is known. `is_scanned` says that the
-        next start makes the indexes of this segment anew, whatever is in them, `is_completed` that it goes on with them
-        where they end too early."""
+        """`end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the
+        next start rebuilds this segment's indexes, and `is_completed` that it extends them if they end early."""
         self._files = files
         self._directory = directory
         self._segment = segment
@@ -70,7 +69,7 @@ class SegmentCheck:
             findings.add(FindingKind.DAMAGE, self._path, problem, COPY_ANEW, offset=segment.base_offset)
 
     def run(self, reader: BatchVisitor, on_progress: Callable[[int], None]) -> int:
-        """Go through the segment, and return the offset behind its last sound batch."""
+        """Scans the segment, and returns the offset after its last valid batch."""
         file = self._files.open(self._path)
         chain = BatchChain(file, self._size, self._segment.base_offset, self._end_offset)
         offsets, times = self._offsets, self._times
@@ -119,8 +118,8 @@ class SegmentCheck:
         self._findings.add(kind, self._path, problem, remedy, position=batch.position, offset=batch.base_offset)
 
     def _check_length(self, next_offset: int) -> None:
-        """Offsets that lie too far apart cannot be said in the indexes. Compaction by old versions of Kafka may have
-        brought them together."""
+        """Indexes cannot represent offsets too far from the base offset. Compaction in old Kafka versions produced such
+        segments."""
         if next_offset - 1 - self._segment.base_offset <= RELATIVE_OFFSET_MAX:
             return
         problem = f"its last offset, {next_offset - 1}, is too far from its first"
@@ -139,7 +138,8 @@ class SegmentCheck:
         data = self._read(TIME_INDEX)
         if data is not None:
             if self._is_completed and not any(data):
-                data = b""  # A power cut may leave zeros. They send a search to the beginning, as no entry does.
+                # A power failure may leave zeros. Like an empty index, they make a lookup start at the beginning.
+                data = b""
             try:
                 self._times = TimeIndexCheck(TimeIndex.decode(base_offset, data))
             except CorruptIndexError as error:

@@ -1,12 +1,12 @@
-"""Mends the data directories of a stopped node, where the checks of fsck/checks find something.
+"""Repairs the problems that fsck/checks finds in a stopped node's log directories.
 
-    directory.py   what is to be done in the log directories of one node, as a list of steps, and in which order
-      salvage.py     what stays of the batches of a log, and which offsets are lost
-      log.py         one log: writes its damaged segments anew, and makes anew what lies beside them
-      checkpoints.py the files that tell offsets of all logs
+    directory.py   plans the ordered steps for all log directories of one node
+      salvage.py     decides which batches of a log are kept, and which offsets are lost
+      log.py         rewrites a log's damaged segments and rebuilds its auxiliary files
+      checkpoints.py the offset checkpoints
       identities.py  meta.properties
-    steps.py       what a step is; archive.py keeps a copy of what it changes
+    steps.py       the interface of a step; archive.py backs up the files that it changes
 
-Planning only reads. Each file is replaced as a whole once its copy is safe, so whoever is interrupted can begin again,
-and finds what is left to do. The metadata log is mended by fsck/metadata_repair.py. Kafka has no counterpart.
+Planning is read-only. Each file is replaced atomically once its backup is synced, so an interrupted repair can be run
+again and finds the remaining work. fsck/metadata_repair.py repairs the metadata log. Kafka has no counterpart.
 """

@@ -1,7 +1,7 @@
-"""The copy of what a repair changes: a tar file in the log directory, which neither we nor Apache Kafka take for data.
+"""The backup of the files that a repair changes: a tar file in the log directory, which Barnabas and Kafka ignore.
 
-`tar -xf FILE -C DIRECTORY` brings everything back. A file is synced before anything that it holds is changed. What a
-crash leaves of one is readable up to its last whole member, and the next repair begins another.
+`tar -xf FILE -C DIRECTORY` restores everything. The archive is synced before any file in it is changed. After a crash
+it is readable up to its last complete member, and the next repair starts a new one.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _END: Final = bytes(2 * _BLOCK_BYTES)
 
 class Archive:
     def __init__(self, files: Files, directory: str, name: str, *, owner: tuple[int, int] = (0, 0)) -> None:
-        """The file is made with the first member. `owner` is the user and the group that its members belong to."""
+        """The file is created with the first member. `owner` is the user and group of its members."""
         self.path = f"{directory}/{name}"
         self._files = files
         self._directory = directory
@@ -35,8 +35,7 @@ class Archive:
         return self._file is not None
 
     def keep(self, *names: str) -> None:
-        """Copy files, by their paths within the directory, and sync the copy. Those that are missing or are kept
-        already are passed over."""
+        """Backs up files, given by relative path, and syncs the archive. Skips missing and already archived files."""
         added = [name for name in names if name not in self._kept and self._files.exists(f"{self._directory}/{name}")]
         if not added:
             return
@@ -52,19 +51,19 @@ class Archive:
             file.pwritev([_END], size)
             file.sync()
         except OSError:
-            file.truncate(self._size)  # Others may need the room.
+            file.truncate(self._size)  # Free the disk space.
             raise
         self._size = size
         self._kept.update(added)
 
     def _free_path(self) -> str:
-        """Returns the path with a number behind it where an earlier repair, of the same second, has taken it."""
+        """Returns the path, numbered if an earlier repair in the same second has used it."""
         stem = self.path.removesuffix(SUFFIX)
         others = (f"{stem}-{number}{SUFFIX}" for number in count(2))
         return next(path for path in chain([self.path], others) if not self._files.exists(path))
 
     def _append(self, file: File, name: str, start: int) -> int:
-        """Add a file to the end, and return how many bytes it takes there."""
+        """Appends a file, and returns its size in the archive."""
         path = f"{self._directory}/{name}"
         member = tarfile.TarInfo(name)
         member.size = size = self._files.file_size(path)
@@ -83,7 +82,7 @@ class Archive:
 
 
 def copy(source: File, start: int, end: int, target: File, position: int) -> int:
-    """Copy a part of a file to a position of another, and return its size. Raises OSError if there is less of it."""
+    """Copies a range of a file to a position in another, and returns its size. Raises OSError on a short read."""
     for at in range(start, end, CHUNK_BYTES):
         size = min(CHUNK_BYTES, end - at)
         data = source.pread(size, at)

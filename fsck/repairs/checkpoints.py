@@ -1,4 +1,4 @@
-"""The checkpoints of a log directory, which tell offsets of all its logs: what can be read of them stays."""
+"""Reads and updates the offset checkpoints of a log directory, keeping all readable entries."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _LINE: Final = re.compile(rb"^([a-zA-Z0-9._-]{1,249}) (\d{1,10}) (\d{1,19})\r?$"
 
 
 def read_offsets(files: ReadableFiles, path: str) -> tuple[dict[TopicPartition, int], bool]:
-    """Return what a checkpoint tells, and whether it is whole. Of one that is damaged, each whole line counts."""
+    """Returns a checkpoint's offsets and whether it is intact. From a damaged one, every valid line is used."""
     if not files.exists(path):
         return {}, True
     data = files.read_bytes(path)
@@ -27,7 +27,7 @@ def read_offsets(files: ReadableFiles, path: str) -> tuple[dict[TopicPartition, 
 
 
 def write_changed(files: Files, directory: str, name: str, changes: Mapping[TopicPartition, int | None]) -> None:
-    """Change some lines of a checkpoint durably. None takes a line away."""
+    """Durably changes entries of a checkpoint. None removes an entry."""
     path = f"{directory}/{name}"
     known, is_whole = read_offsets(files, path)
     changed = {each: offset for each, offset in {**known, **changes}.items() if offset is not None}

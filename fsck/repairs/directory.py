@@ -1,11 +1,11 @@
-"""The repair of the log directories of one node: which steps there are, and that an interruption does no harm.
+"""Plans and runs the repair of a node's log directories, so that an interruption does no harm.
 
-    begin   the mark of a clean stop goes, so that whoever starts in between recovers what is half done
-    steps   logs that are there twice, copies on their way, each damaged log, meta.properties
-    end     the checkpoints are brought up to date with the logs, and the mark comes back
+    begin   remove the clean shutdown file, so that a start in between recovers any half-done work
+    steps   duplicate logs, future replicas, each damaged log, meta.properties
+    end     update the checkpoints from the logs, and restore the clean shutdown file
 
-Where a batch is lost and other brokers have replicas of the partition, nothing is mended: a replica that lacks what the
-others have would be believed once it leads. It has to be copied from them.
+A log that has lost a batch is not repaired if other brokers have replicas: if this replica became the leader, its gap
+would become the truth. It must be copied from the others instead.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ CHECKPOINTS: Final = (
 
 
 class ClusterInfo(NamedTuple):
-    """What the metadata log tells of the cluster, as far as a repair has to know it."""
+    """The cluster metadata that a repair needs."""
 
     topics: Mapping[str, Uuid] = {}
     others: Mapping[TopicPartition, Sequence[int]] = {}
@@ -60,15 +60,15 @@ class ClusterInfo(NamedTuple):
     registered: Mapping[int, Sequence[Uuid]] = {}
     """The ids of the directories of each broker."""
     node_id: int | None = None
-    """Whose directories these are."""
+    """The node that owns these directories."""
     main_id: Uuid | None = None
     """The id of the directory with the metadata log, by which the node votes."""
     is_alone: bool = False
-    """Whether the node is a cluster by itself."""
+    """Whether this is a single-node cluster."""
 
 
 class Rename:
-    """Takes the folder of a log out of the way, under a name that says what has become of it."""
+    """Renames a log's folder out of the way, with a suffix that gives the reason."""
 
     lost: Sequence[LostRecords] = ()
     notes: Sequence[str] = ()
@@ -87,7 +87,7 @@ class Rename:
 
 
 class CheckpointStep:
-    """Brings the checkpoints of a directory up to date with its logs. `repaired` is looked at when it runs."""
+    """Updates a directory's checkpoints from its logs. `repaired` is read only when the step runs."""
 
     notes: Sequence[str] = ()
 
@@ -102,8 +102,7 @@ class CheckpointStep:
         *,
         is_clean: bool,
     ) -> None:
-        """`ends` is where the logs of the directory end. What is `lost` are logs that are not there any more; others
-        are set `aside`."""
+        """`ends` has the log end offsets. `lost` are the missing logs, and `aside` the renamed ones."""
         self.directory = directory
         self.path = directory
         self.lost = lost
@@ -154,14 +153,14 @@ def plan_repair(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> Plan:
-    """Say how to mend what a check has found, in the order in which it has to be done. Without a `cluster` nobody knows
-    whether other brokers have replicas, and no records are given up unless `is_only_replica` says that none has."""
+    """Returns the repair steps for the findings, in order. Without `cluster`, other replicas are unknown, so no records
+    are discarded unless `is_only_replica` is set."""
     planner = _Planner(files, reports, cluster, new_uuid, now_ms, is_only_replica=is_only_replica)
     return planner.plan(findings)
 
 
 def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
-    """Return the logs, by log directory and folder, with files that Apache Kafka does not start with."""
+    """Returns the logs, by log directory and folder, with files that prevent Apache Kafka from starting."""
     return [
         (path, folder)
         for path in paths
@@ -262,7 +261,7 @@ class _Planner:
         assert name is not None
         topic_partition = name.topic_partition
         if topic_partition.topic == METADATA_TOPIC_NAME:
-            return  # Others know what is in it.
+            return  # Other brokers have its records.
         if name.kind is DirectoryKind.FUTURE and any(topic_partition in each.logs for each in self._reports.values()):
             if kind is FindingKind.DAMAGE:
                 new_name = marked_name(topic_partition, DirectoryKind.DELETE, self._new_uuid())
@@ -278,7 +277,7 @@ class _Planner:
         location = LogLocation(directory, folder, topic_partition)
         plan = None
         if kind is FindingKind.DAMAGE or report.is_clean or self._is_sole(topic_partition):
-            # Else a crash has taken what followers fetch again, once a start has cut the log there.
+            # Otherwise a crash lost the records, and the follower fetches them again after recovery truncates the log.
             end_offset = self._known_end(directory, topic_partition)
             plan = plan_salvage(
                 self._files,
@@ -287,7 +286,7 @@ class _Planner:
                 is_end_exact=report.is_clean,
                 start_offset=state.log_start_offset,
             )
-            # After a mere power cut such a start is right, and without it deleted records would be back.
+            # After a plain power failure this log start offset is correct; without it, deleted records would reappear.
             if state.log_start_offset > plan.end_offset and (kind is FindingKind.DAMAGE or report.is_clean):
                 state = state._replace(log_start_offset=0)
             if plan.lost and not self._is_sole(topic_partition):
@@ -299,9 +298,9 @@ class _Planner:
         self._logs[directory].append(step)
 
     def _known_end(self, directory: str, name: TopicPartition) -> int | None:
-        """Return where the log ended at least, as checkpoints tell."""
+        """Returns a lower bound of the log end offset, from the checkpoints."""
         log = self._reports[directory].logs.get(name)
-        # A number that is far off is the one that is damaged.
+        # An implausibly distant offset is itself damaged.
         begins = log.end_offset if log else self._offsets[directory][LOG_START_OFFSET_CHECKPOINT].get(name, 0)
         limit = begins + RELATIVE_OFFSET_MAX
         checkpoints = (RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT)
@@ -314,7 +313,7 @@ class _Planner:
         return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
 
     def _leave_to_others(self, location: LogLocation) -> None:
-        """Leave a log alone whose lost records other brokers may have."""
+        """Skips a log whose lost records other brokers may have."""
         others = self._cluster.others.get(location.topic_partition)
         if others is None:
             problem = "records are damaged, and it is not known here whether other brokers have replicas"
@@ -337,15 +336,15 @@ class _Planner:
         )
 
     def _plan_missing(self, directory: str) -> None:
-        """Make the folders anew that are gone, so that no offset is given twice. Where other brokers have replicas, the
-        next start does it, and copies the records."""
+        """Recreates missing folders, so that no offset is assigned twice. If other brokers have replicas, the next
+        start recreates the folder and fetches the records."""
         for lost in self._lost_logs(directory, self._reports[directory]):
             name = lost.topic_partition
             if name.topic in self._cluster.topics and self._is_sole(name) and self._known_end(directory, name):
                 self._plan_log(directory, str(name), FindingKind.DAMAGE)
 
     def _lost_logs(self, path: str, report: DirectoryReport) -> list[LostRecords]:
-        """Return the logs whose folders are gone."""
+        """Returns the logs whose folders are missing."""
         there = {parsed.topic_partition for each in self._files.list_dir(path) if (parsed := parse_name(each))}
         there.update(name for each in self._reports.values() for name in each.logs)
         starts = self._offsets[path][LOG_START_OFFSET_CHECKPOINT]
@@ -380,7 +379,7 @@ class _Planner:
 def run_repair(
     files: Files, steps: Sequence[Step], archives: Mapping[str, Archive], on_step: Callable[[Step], None] = nothing
 ) -> list[UnrepairedDamage]:
-    """Do the steps, and return those that failed. A step that fails leaves what it has not mended as it was."""
+    """Runs the steps, and returns the failures. A failed step leaves its unrepaired files unchanged."""
     marks: dict[str, bytes] = {}
     failed = []
     has_lost = False
@@ -397,7 +396,7 @@ def run_repair(
             on_step(step)
     for directory, mark in marks.items():
         if mark:
-            # The broker's epoch in it tells the cluster that all replicas here are whole (KIP-966).
+            # The broker epoch in it tells the controller that all replicas here are complete (KIP-966).
             path = f"{directory}/{CLEAN_SHUTDOWN}"
             try:
                 files.write_atomically(path, encode_clean_shutdown(-1) if has_lost else mark)
@@ -411,7 +410,7 @@ def _failed(path: str, error: Exception) -> UnrepairedDamage:
 
 
 def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) -> bytes:
-    """Remove the mark of a clean stop, so that whoever starts the node in between recovers what is half done."""
+    """Removes the clean shutdown file, so that a start during the repair recovers any half-done work."""
     path = f"{directory}/{CLEAN_SHUTDOWN}"
     if not files.exists(path):
         return b""

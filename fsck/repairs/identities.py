@@ -1,4 +1,4 @@
-"""meta.properties: what it should say, given what those of the other directories say and what the cluster knows."""
+"""Repairs meta.properties from the other directories' files and the cluster metadata."""
 
 from __future__ import annotations
 
@@ -45,23 +45,23 @@ class _Partial(NamedTuple):
 
 
 class Owner(NamedTuple):
-    """What the cluster knows of the node whose directories these are."""
+    """The cluster's metadata about the node that owns these directories."""
 
     node_id: int | None
     registered: Mapping[int, Sequence[Uuid]]
     """The ids of the directories of each broker."""
     main: str | None
-    """The directory with the metadata log, which is right where others differ."""
+    """The directory with the metadata log, which takes precedence in a conflict."""
     main_id: Uuid | None
-    """The id that it has to have."""
+    """The required id of that directory."""
     is_alone: bool
-    """Whether the node is a cluster by itself, whose id nobody else has to know."""
+    """Whether this is a single-node cluster, whose id no other node has to know."""
 
 
 def plan_identities(
     files: Files, paths: Sequence[str], owner: Owner, *, new_uuid: Callable[[], Uuid]
 ) -> tuple[list[IdentityStep], list[UnrepairedDamage]]:
-    """Say what has to be written, and what nobody here can tell."""
+    """Returns the files to write, and the problems that cannot be resolved locally."""
     return _Planner(files, paths, owner, new_uuid).plan()
 
 
@@ -78,7 +78,7 @@ class _Planner:
         named = {each.directory_id for each in self._whole.values()}
         named |= {each.directory_id for each in self._partial.values()}
         self._free = [each for each in self._ours if each not in named and each != owner.main_id]
-        """Ids of directories of this node that no directory has."""
+        """Registered directory ids of this node that no directory has."""
         self._used: set[Uuid] = set()
 
     def _find_node(self) -> tuple[str | None, int | None]:
@@ -101,7 +101,7 @@ class _Planner:
         for path in self._paths:
             found = self._whole.get(path)
             if found is not None and found.node_id is None:
-                continue  # It is from before KRaft, and as it may be.
+                continue  # It predates KRaft, which is legal.
             problem = self._problem_with(path, found)
             if problem is not None:
                 left.append(problem)
@@ -134,7 +134,7 @@ class _Planner:
     def _directory_id(self, path: str, found: MetaProperties | None) -> Uuid | None:
         directory_id = self._partial[path].directory_id if found is None else found.directory_id
         if found is not None and directory_id is None:
-            return None  # A broker makes the ids that are missing at its start.
+            return None  # A broker generates missing ids at startup.
         if path == self._owner.main and found is None and self._owner.main_id is not None:
             directory_id = self._owner.main_id
         if directory_id is None or directory_id in self._used:

@@ -1,8 +1,8 @@
-"""Mends one log: writes damaged segments anew, then has the whole log recovered, as after a crash.
+"""Repairs one log: rewrites its damaged segments, then runs crash recovery on the whole log.
 
-An interrupted repair leaves a log that can be repaired again. First segments are replaced, one by one, each as a whole
-and without its indexes; meanwhile the recovery point stays, so that no start cuts the log at damage that is still
-there. Then the recovery point goes, and whoever comes next, a repair or a start, makes the rest anew.
+An interrupted repair can be run again. Segments are first replaced one by one, atomically and without their indexes.
+The recovery point is kept meanwhile, so that no start truncates at remaining damage. Then it is removed, and the next
+repair or start rebuilds the rest.
 """
 
 from __future__ import annotations
@@ -36,13 +36,11 @@ from storage.time_index import NO_TIMESTAMP
 
 _BESIDE: Final = (INDEX, TIME_INDEX, TRANSACTION_INDEX, SNAPSHOT)
 _UNFINISHED: Final = ".tmp"
-# Nothing is deleted or compacted here. That the log is said to be compacted lets any offsets be missing.
+# Nothing is deleted or compacted here. Marking the log as compacted allows gaps in its offsets.
 _CONFIG: Final = LogConfig(is_compacted=True)
 
 
 class LogLocation(NamedTuple):
-    """Where a log is."""
-
     directory: str
     folder: str
     topic_partition: TopicPartition
@@ -53,8 +51,7 @@ class LogLocation(NamedTuple):
 
 
 class LogStep:
-    """The repair of one log; see the module. `plan` is None where the next start would do all that is needed: then this
-    does the same."""
+    """The repair of one log. `plan` is None if normal recovery is enough; the step then only runs that."""
 
     notes: Sequence[str] = ()
 
@@ -79,7 +76,7 @@ class LogStep:
         self._topic_id = topic_id
         self._now_ms = now_ms
         self.offsets: tuple[int, int] | None = None
-        """Where the log begins and ends, once it is mended."""
+        """The log start offset and log end offset after the repair."""
 
     @property
     def lost(self) -> Sequence[LostRecords]:
@@ -107,7 +104,7 @@ class LogStep:
         return kept + written
 
     def _changed(self, names: Iterable[str]) -> list[str]:
-        """Return the files that are to be changed or removed."""
+        """Returns the files that will be changed or removed."""
         changed = {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA}
         changed.update(file_name(base, suffix) for base, suffix in segment_files(names) if suffix in _BESIDE)
         if self._plan is None:
@@ -120,7 +117,7 @@ class LogStep:
 
     @cached_property
     def _cut_by_a_start(self) -> list[str]:
-        """The segments that a start cuts, or removes, where the batches end."""
+        """The segments that recovery truncates or removes at the end of the valid batches."""
         plan = plan_salvage(self._files, self.path)
         return [*(each.name for each in plan.segments if each.is_changed), *(name for name, _ in plan.removed)]
 
@@ -195,9 +192,9 @@ class LogStep:
         try:
             self._write(segment, source, target + _UNFINISHED)
         except OSError:
-            files.remove(target + _UNFINISHED)  # Others may need the room.
+            files.remove(target + _UNFINISHED)  # Free the disk space.
             raise
-        # Where batches have no time, that of the file says when they are old enough to go.
+        # For batches without timestamps, retention uses the file's modification time.
         files.set_modified_ms(target + _UNFINISHED, files.modified_ms(source))
         names = files.list_dir(self.path)
         self._remove(file_name(*each) for each in _beside(names) if each[0] == segment.base_offset)
@@ -218,14 +215,14 @@ class LogStep:
 
 
 def _empty_batch(first_offset: int, last_offset: int) -> bytes:
-    """Return a batch without records, as compaction leaves them. Consumers pass over its offsets; without it, those at
-    the end of a log would wait there for the next record."""
+    """Returns an empty batch, like those that compaction leaves. Consumers skip its offsets; without it, a consumer at
+    the end of the log would wait there for the next record."""
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Rename files whose names others shall have. Under a name without leading zeros a repair finds them as well."""
+    """Renames files whose names other segments need. A later repair also finds them without the leading zeros."""
     wanted = {segment.new_name for segment in segments}
     found = []
     for segment in segments:

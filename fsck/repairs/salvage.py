@@ -1,8 +1,8 @@
-"""What can be saved of the batches of a log, which may be damaged anywhere; nothing is written here.
+"""Decides which batches of a damaged log can be kept. Read-only.
 
-The checksum of a batch covers neither its offset nor its length, its format or its leader epoch. But the batches around
-it tell all of them, so one that is damaged only there stays. Any other damaged batch is given up, and the offsets that
-nobody can read any more are told. Those behind it stay where they are: offsets may be missing in any log.
+The CRC covers neither a batch's offset, length, magic nor leader epoch. The neighbouring batches determine all four, so
+a batch that is damaged only there is kept. Any other damaged batch is discarded, and its offsets are reported as lost.
+Later batches keep their offsets, since any log may have gaps.
 """
 
 from __future__ import annotations
@@ -42,18 +42,18 @@ class LostRange(NamedTuple):
 
     first_offset: int
     last_offset: int | None
-    """None: nobody knows where the log ended."""
+    """None if the end of the log is unknown."""
 
 
 class SegmentPlan(NamedTuple):
     name: str
-    """The file as it is called now."""
+    """The current file name."""
     base_offset: int
     size: int
     pieces: Sequence[tuple[int, int]]
-    """The parts of the file that stay: where they begin and end."""
+    """The start and end of each byte range to keep."""
     edits: Sequence[tuple[int, bytes]]
-    """What is wrong in these parts: positions in the file as it is, and the right bytes."""
+    """Corrections within these ranges: the position in the current file, and the right bytes."""
 
     @property
     def new_name(self) -> str:
@@ -71,12 +71,12 @@ class SegmentPlan(NamedTuple):
 class LogPlan(NamedTuple):
     segments: Sequence[SegmentPlan]
     removed: Sequence[tuple[str, int]]
-    """Files of batches from which nothing is kept, and their sizes."""
+    """The segment files from which nothing is kept, and their sizes."""
     lost: Sequence[LostRange]
     kept_up_to: int
-    """The offset behind the last batch that stays."""
+    """The offset after the last kept batch."""
     end_offset: int
-    """Where the log ended. It has to end there again, so that no offset is given twice."""
+    """The former log end offset. It must be restored, so that no offset is assigned twice."""
 
     @property
     def is_changed(self) -> bool:
@@ -85,16 +85,16 @@ class LogPlan(NamedTuple):
 
 
 class _Source(NamedTuple):
-    """A file of batches. One that is missing has no name."""
+    """A segment file. A missing one has no name."""
 
     first_offset: int
     name: str
     is_emptied: bool = False
-    """Whether it has had batches, and is empty."""
+    """Whether it is empty but once had batches."""
 
 
 class _EpochRun(NamedTuple):
-    """Batches of one leader epoch, one behind the other."""
+    """Consecutive batches of one leader epoch."""
 
     epoch: int
     batches: int
@@ -111,8 +111,8 @@ def plan_salvage(
     is_end_exact: bool = False,
     start_offset: int = 0,
 ) -> LogPlan:
-    """Say what stays of the log in a directory. `end_offset` is where it ended at least, if that is known.
-    `is_end_exact` says that nothing was behind it. `start_offset` is where a log began of which no file is left."""
+    """Plans which batches of a log to keep. `end_offset` is a lower bound of its end, if known, and exact with
+    `is_end_exact`. `start_offset` is the start of a log that has no files left."""
     return _Salvage(files, directory, end_offset, is_end_exact=is_end_exact, start_offset=start_offset).run()
 
 
@@ -132,14 +132,14 @@ class _Salvage:
         self._exact_end = end_offset if is_end_exact else None
         self._sources = _find_sources(files, directory)
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
-        """The offset behind all that has been kept or is known to be lost."""
+        """The offset after everything that is kept or known to be lost."""
         self._kept_up_to = self._next_offset
         self._lost: list[LostRange] = []
         self._broken: list[DamagedRange] = []
-        """Parts that wait for the next sound batch, which tells what is missing between."""
+        """Damaged ranges that wait for the next valid batch, which shows the missing offsets."""
         self._pieces: list[tuple[int, int]] = []
         self._first_offset: int | None = None
-        """That of the first batch which stays of the current file."""
+        """The offset of the first kept batch of the current file."""
         self._edits: list[list[tuple[int, bytes]]] = [[] for _ in self._sources]
         self._runs: list[_EpochRun] = []
 
@@ -165,7 +165,7 @@ class _Salvage:
         return LogPlan(segments, removed, _merge_ranges(self._lost), self._kept_up_to, end_offset)
 
     def _read(self, number: int, source: _Source, size: int, following: int | None) -> SegmentPlan | None:
-        """Go through one file. Returns None if nothing of it stays."""
+        """Scans one file. Returns None if nothing of it is kept."""
         if size == 0:
             is_end = number + 1 == len(self._sources) and source.first_offset >= self._next_offset
             if source.is_emptied:
@@ -192,7 +192,7 @@ class _Salvage:
         return SegmentPlan(source.name, base_offset, size, self._pieces, self._edits[number])
 
     def _known_end(self, following: int | None) -> int | None:
-        """Return where the records of a file ended: where the next one begins, or else the log ended at least."""
+        """Returns the end offset of a file: the start of the next one, or else the lower bound of the log's end."""
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
         return following
@@ -215,7 +215,7 @@ class _Salvage:
     # damaged parts
 
     def _settle(self, number: int, file: File, following: int | None) -> None:
-        """Decide about the damaged parts before a batch that is sound, or before the end of a file."""
+        """Resolves the damaged ranges before a valid batch or the end of a file."""
         broken, self._broken = self._broken, []
         if not broken:
             return
@@ -241,7 +241,7 @@ class _Salvage:
     # leader epochs
 
     def _repair_epochs(self) -> None:
-        """Epochs never fall in a log, so a single batch that stands out has a damaged one."""
+        """Epochs never decrease in a log, so a single outlier has a damaged epoch."""
         before = _NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
             after = None if following is None else following.epoch
@@ -256,8 +256,8 @@ class _Salvage:
 def _restore_batch(
     file: File, broken: DamagedRange, first_offset: int, following: int | None
 ) -> tuple[RecordBatch | None, bool]:
-    """Return the batch that a damaged part is, if only that is damaged which its checksum does not cover; and whether
-    records that stand nowhere else may be in it."""
+    """Returns the batch in a damaged range if only fields outside its CRC are damaged, and whether the range may hold
+    records that exist nowhere else."""
     size = broken.end - broken.position
     if not HEADER_BYTES <= size <= WHOLE_BATCH_BYTES_MAX:
         return None, True
@@ -287,17 +287,17 @@ def _merge_ranges(lost: Sequence[LostRange]) -> list[LostRange]:
     return joined
 
 
-# which files there are
+# finding the files
 
 
 def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
-    """Return the files with batches in the order of what is in them, whatever their names say."""
+    """Returns the segment files ordered by their contents, regardless of their names."""
     if not files.is_dir(directory):
         return []
     names = files.list_dir(directory)
     damaged = damaged_swaps(files, directory, names)
     if damaged:
-        # Neither they nor what they were to replace is whole for certain. All together they are.
+        # Neither the swap files nor the segments that they replace are certainly complete, but together they are.
         names = [name for name in names if not name.endswith(SWAP)]
     segments = find_segments(files, directory, names, Findings(nothing))
     found = []
@@ -319,7 +319,7 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 
 
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
-    """Return the files of batches that are to replace others, if one of them is damaged."""
+    """Returns the `.swap` segment files, if one of them is damaged."""
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []
 
@@ -332,8 +332,8 @@ def _is_damaged(files: ReadableFiles, path: str, base_offset: int) -> bool:
 
 
 def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
-    """Return the offset of the first batch; None if there is none. A single one may be wrong, so the next two have a
-    say."""
+    """Returns the offset of the first batch; None if there is none. It may be corrupt, so the next two are
+    consulted."""
     path = f"{directory}/{name}"
     offsets = list(islice(_offsets(files.open(path), files.file_size(path)), 3))
     return sorted(offsets)[len(offsets) // 2] if offsets != sorted(offsets) else offsets[0] if offsets else None

@@ -1,4 +1,4 @@
-"""What a repair consists of: steps that can be told before they are done, each of which leaves sound files."""
+"""The steps of a repair. Each can be described before it runs, and leaves valid files."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from protocol.ids import TopicPartition
 
 
 class LostRecords(NamedTuple):
-    """Records that nobody can read any more, and that are gone after the repair."""
+    """Unreadable records, which the repair discards."""
 
     topic_partition: TopicPartition
     first_offset: int
     last_offset: int | None
-    """None: up to the end of the log, wherever that was."""
+    """None means up to the unknown end of the log."""
 
     def __str__(self) -> str:
         if self.last_offset is None:
@@ -26,7 +26,7 @@ class LostRecords(NamedTuple):
 
 
 class UnrepairedDamage(NamedTuple):
-    """Damage that is not mended, and what to do about it."""
+    """Damage that is not repaired, with its remedy."""
 
     path: str
     problem: str
@@ -44,7 +44,7 @@ class Step(Protocol):
 
     @property
     def text(self) -> str:
-        """What it does, as in `FILE: <text>`."""
+        """Its description, printed as `FILE: <text>`."""
         ...
 
     @property
@@ -52,14 +52,14 @@ class Step(Protocol):
 
     @property
     def notes(self) -> Sequence[str]:
-        """What else whoever runs the node has to know before."""
+        """Warnings that the operator must see first."""
         ...
 
     @property
     def size(self) -> int:
-        """How many bytes it writes at most, with the copy."""
+        """The maximum number of bytes that it writes, including the backup."""
         ...
 
     def run(self, archive: Archive) -> None:
-        """Do it. Raises OSError and StorageError."""
+        """Raises OSError and StorageError."""
         ...
