@@ -1,6 +1,7 @@
-"""The messages between tests and the node that serves them: MessagePack behind its length, over pairs of sockets.
+"""The messages between tests and their node: length-prefixed MessagePack over socket pairs.
 
-The node answers each request with `Response` or `Failure`. Both ends are of one installation, so there are no versions.
+The node replies to each request with `Response` or `Failure`. Both ends belong to one installation, so the messages are
+not versioned.
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ import msgspec
 
 LENGTH_BYTES: Final = 4
 TOKEN: Final = b"\0"
-"""What goes with the end of a pair of sockets to the node, and comes back when it has arrived."""
+"""Sent to the node with a socket's descriptor, and echoed once the descriptor has arrived."""
 
 
 class Record(msgspec.Struct, frozen=True, gc=False):
-    """A record as it lies in a topic. `timestamp` is in milliseconds."""
+    """A stored record. `timestamp` is in milliseconds."""
 
     topic: str
     partition: int
@@ -27,24 +28,24 @@ class Record(msgspec.Struct, frozen=True, gc=False):
 
 
 class Start(msgspec.Struct, tag=True):
-    """Starts the node. This is said once, before anything else. The answer is a list of its clients' endpoints."""
+    """Starts the node; sent once, as the first message. The response lists its client endpoints."""
 
     settings: dict[str, str]
     cluster_id: str
     directory: str
-    """The folder of the node, which it removes when nobody needs it any more."""
+    """The node's folder, which it removes when the tests are gone."""
     parent: int
-    """The id of the process without which nobody needs the node."""
+    """The id of the test process. The node exits when that process ends."""
     peers: dict[int, list[int]] = {}
     """The ports of the other nodes of its cluster, by node."""
 
 
 class Stop(msgspec.Struct, tag=True):
-    """Stops the node in good order. Its data stays."""
+    """Stops the node gracefully, and keeps its data."""
 
 
 class Reset(msgspec.Struct, tag=True):
-    """Removes whatever clients have made since the start, and all faults."""
+    """Removes everything that clients have created since the start, and all faults."""
 
 
 class CreateTopic(msgspec.Struct, tag=True):
@@ -55,19 +56,19 @@ class CreateTopic(msgspec.Struct, tag=True):
 
 
 class Topics(msgspec.Struct, tag=True):
-    """Asks for the names of the topics that clients have made."""
+    """Requests the names of the topics that clients have created."""
 
 
 class Leaders(msgspec.Struct, tag=True):
-    """Asks for leader epoch and leader of each partition of a topic; -1 is nobody. A topic that is missing has no
-    partitions. With `creates` it is created."""
+    """Requests the leader epoch and leader (-1 for none) of each partition of a topic. A missing topic has no
+    partitions, or is created with `creates`."""
 
     topic: str
     creates: bool = False
 
 
 class Produce(msgspec.Struct, tag=True):
-    """Appends a record. The answer is its offset, or None from a node that does not lead the partition."""
+    """Appends a record. The response is its offset, or None if the node is not the leader."""
 
     topic: str
     partition: int
@@ -78,7 +79,8 @@ class Produce(msgspec.Struct, tag=True):
 
 
 class Read(msgspec.Struct, tag=True):
-    """Asks for the records of partitions, each from an offset on. None says that the node does not lead all of them."""
+    """Requests the records of partitions from the given offsets. The response is None unless the node leads them
+    all."""
 
     topic: str
     offsets: dict[int, int]
@@ -104,13 +106,14 @@ class Encode(msgspec.Struct, tag=True):
 
 
 class Committed(msgspec.Struct, tag=True):
-    """Asks for what a group has committed, as (topic, partition, offset). None says that this node does not know."""
+    """Requests a group's committed offsets as (topic, partition, offset). The response is None if this node does not
+    know them."""
 
     group: str
 
 
 class Shares(msgspec.Struct, tag=True):
-    """Asks for the partitions of a share group whose state the node coordinates. The answer is a list of `Share`."""
+    """Requests the partitions of a share group whose state this node coordinates, as a list of `Share`."""
 
     group: str
 
@@ -119,9 +122,9 @@ class Share(msgspec.Struct):
     topic: str
     partition: int
     start_offset: int
-    """The first offset that is neither accepted nor set aside."""
+    """The first offset that is neither accepted nor archived."""
     done: list[tuple[int, int]]
-    """The first and last offset of each later run that is."""
+    """The first and last offset of each later range that is accepted or archived."""
 
 
 class ConfigureGroup(msgspec.Struct, tag=True):
@@ -134,20 +137,20 @@ class Groups(msgspec.Struct, tag=True):
 
 
 class ActiveController(msgspec.Struct, tag=True):
-    """Asks who leads the metadata quorum, as far as the node knows."""
+    """Requests the leader of the metadata quorum, as far as the node knows."""
 
 
 class Fault(msgspec.Struct, tag=True):
-    """Has something go wrong with requests of clients, as often as `times` says; None is for as long as it stands."""
+    """Injects a fault into `times` client requests; with None, until it is cleared."""
 
     api: str
     """The name or the number of an API."""
     error: str = ""
-    """The name or the number of the error code that is answered."""
+    """The name or the number of the error code to return."""
     delay_s: float = 0.0
     disconnects: bool = False
     is_late: bool = False
-    """Whether the connection is closed in place of the answer, when the request has had its effect."""
+    """Whether the request takes effect before the connection is closed without a response."""
     times: int | None = None
     client_id: str | None = None
 
@@ -157,7 +160,7 @@ class ClearFaults(msgspec.Struct, tag=True):
 
 
 class Cut(msgspec.Struct, tag=True):
-    """Says whom the node does not reach from now on, in place of what was said before."""
+    """Replaces the set of peers that the node cannot reach."""
 
     nodes: list[int]
     clients: bool

@@ -1,7 +1,7 @@
-"""The fixtures `kafka` and `kafka_cluster`, for pytest.
+"""The pytest fixtures `kafka` and `kafka_cluster`.
 
-pytest loads this module in every run, so it imports next to nothing: whatever a broker needs is loaded with the first
-test that asks for one, the hook for its failures too.
+pytest loads this module in every run, so it imports almost nothing. The broker's modules and the failure hook are
+loaded by the first test that uses a fixture.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture(scope="session")
 def kafka_config() -> Mapping[str, str]:
-    """Settings of the brokers for tests, with the keys of a server.properties. Override this fixture to have some."""
+    """Settings for the test brokers, with the keys of a server.properties. Override this fixture to set some."""
     return {}
 
 
 @pytest.fixture(scope="session")
 def kafka_broker(kafka_config: Mapping[str, str]) -> Iterator[Broker]:
-    """The broker behind `kafka`, for fixtures that live as long as the session. Each test with `kafka` empties it."""
+    """The broker behind `kafka`, for session-scoped fixtures. Each test that uses `kafka` resets it."""
     from barnabas.testing import Broker
 
     with Broker(kafka_config) as broker:
@@ -38,11 +38,12 @@ def kafka_broker(kafka_config: Mapping[str, str]) -> Iterator[Broker]:
 
 @pytest.fixture
 def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
-    """A Kafka broker without topics, groups and transactions, at `kafka.bootstrap_servers`.
+    """A Kafka broker without topics, groups or transactions, at `kafka.bootstrap_servers`.
 
-    It writes and reads records (`produce`, `records`, `wait_for_records`), tells what groups have done (`committed`,
-    `lag`, `wait_until_consumed`), and has requests go wrong (`fail`, `delay`, `disconnect`). One process serves all
-    tests of a session, or of a worker of pytest-xdist."""
+    It writes and reads records (`produce`, `records`, `wait_for_records`), reports the progress of groups (`committed`,
+    `lag`, `wait_until_consumed`), and injects faults (`fail`, `delay`, `disconnect`). One process serves all tests of a
+    session or of a pytest-xdist worker.
+    """
     kafka_broker.reset()
     _show_with_failures(request, "kafka", kafka_broker)
     return kafka_broker
@@ -50,9 +51,10 @@ def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
 
 @pytest.fixture
 def kafka_cluster(kafka_config: Mapping[str, str], request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """A Kafka cluster of the test's own, of three nodes that it can `kill`, `pause`, `cut_off` and `start` again.
+    """A new three-node Kafka cluster, whose nodes the test can `kill`, `pause`, `cut_off` and `start` again.
 
-    `@pytest.mark.kafka_cluster(nodes=5, config={"min.insync.replicas": "2"})` asks for another one."""
+    Configure it with `@pytest.mark.kafka_cluster(nodes=5, config={"min.insync.replicas": "2"})`.
+    """
     from barnabas.testing import Cluster
 
     marker = request.node.get_closest_marker("kafka_cluster")
@@ -65,7 +67,7 @@ def kafka_cluster(kafka_config: Mapping[str, str], request: pytest.FixtureReques
 
 
 def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:
-    """Has the report of a failed test say what is in the broker, and what that has warned of since now."""
+    """Adds the broker's contents and its new warnings to the report if the test fails."""
     manager = request.config.pluginmanager
     failures = manager.get_plugin(_Failures.NAME)
     if failures is None:
@@ -97,6 +99,6 @@ class _Failures:
 def _describe_broker(broker: Broker | Cluster, log_sizes: Mapping[int, int]) -> str:
     try:
         text = broker.summary() or "no topics, no groups"
-    except Exception as error:  # A test has failed, and this is not to hide why.
+    except Exception as error:  # This must not hide the test's own failure.
         text = f"it does not answer: {error}"
     return "\n".join([text, *(broker.log_text(node, size).rstrip() for node, size in log_sizes.items())]).rstrip()

@@ -1,4 +1,4 @@
-"""Refuses arguments of a wrong type in the line of the test that gives them, before the node is asked."""
+"""Checks argument types before a request is sent, so that the error points at the test's own line."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from types import NoneType, UnionType
 from typing import Any, Final, ParamSpec, TypeVar, get_args, get_origin, get_type_hints
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -22,8 +22,8 @@ _SETTING: Final = (str, int, float, os.PathLike)
 
 
 def checked(method: Callable[P, T]) -> Callable[P, T]:
-    """Has a method raise TypeError for arguments that are not as its annotations say. It does not look into them:
-    `header_pairs` and `setting_texts` do."""
+    """Makes a method raise TypeError for arguments that contradict its annotations. It does not check the contents of
+    containers: `header_pairs` and `setting_texts` do."""
     signature = inspect.signature(method)
 
     @functools.cache

@@ -1,4 +1,4 @@
-"""One broker for tests: a cluster by itself."""
+"""A single-node cluster for tests."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 
 class Broker(Helpers):
@@ -22,7 +22,8 @@ class Broker(Helpers):
         with Broker() as broker: ...
         async with Broker({"num.partitions": "3"}) as broker: ...
 
-    It ends with the process that has started it, however that ends."""
+    It exits with the process that started it, even if that process is killed.
+    """
 
     @checked
     def __init__(self, config: Mapping[str, str] | None = None) -> None:
@@ -32,7 +33,7 @@ class Broker(Helpers):
         self._was_ended = False
 
     def start(self) -> Self:
-        """Starts the broker, and returns it once it serves: for the first time, or again after `kill`."""
+        """Starts the broker, or restarts it after `kill`, and returns it once it is ready."""
         if self._cluster is None:
             self._cluster = Members(1, self._config)
         if not self._member.process.is_running:
@@ -44,40 +45,39 @@ class Broker(Helpers):
         return self
 
     def stop(self) -> None:
-        """Ends the broker, and removes all that it has written."""
+        """Stops the broker and removes its data."""
         cluster, self._cluster = self._cluster, None
         if cluster is not None:
             cluster.close()
 
     def kill(self) -> None:
-        """Ends the broker at once, as a power cut would. `start` brings it back with its data, on the same port."""
+        """Kills the broker, as a crash would. `start` restarts it with its data, on the same port."""
         self._was_ended = True
         self._member.process.kill()
 
     def pause(self) -> None:
-        """Has the broker hang: it neither answers nor closes connections."""
+        """Freezes the broker: it neither responds nor closes connections."""
         self._member.process.pause()
 
     def resume(self) -> None:
-        """Lets a broker go on that was paused."""
+        """Resumes a paused broker."""
         self._member.process.resume()
 
     def reset(self) -> None:
-        """Makes the broker as it was after its start, if need be by starting it: without topics, groups, transactions
-        and faults."""
+        """Removes all topics, groups, transactions and faults. Starts the broker if it is not running."""
         process = self._member.process
         if self._was_ended or not process.is_running:
-            # It may have settings in its files that a reset takes for those of the start.
+            # Its files may hold changed settings that a reset would mistake for the initial ones.
             process.remove()
             self._was_ended = False
             self.start()
             return
-        process.resume()  # A test in a process of its own may have paused it.
+        process.resume()  # A forked test may have paused it.
         process.ask(Reset())
 
     @property
     def bootstrap_servers(self) -> str:
-        """Where clients find the broker, as `127.0.0.1:PORT`. It stays the same when the broker is started again."""
+        """The broker's address, as `127.0.0.1:PORT`. It stays the same across restarts."""
         return self._member.endpoints[0]
 
     @property

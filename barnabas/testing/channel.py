@@ -1,8 +1,7 @@
-"""How tests ask their node, which has inherited the other end of a pair of sockets, the channel.
+"""The control channel to a test node: a socket pair, of which the node inherits one end.
 
-Each request has a pair of sockets of its own, whose other end goes to the node over the channel. So threads can ask at
-the same time, and so can processes that the tests have forked: none takes another's answer, and one that dies in the
-middle of a request leaves nothing behind that another would stumble over.
+Each request uses a new socket pair, whose other end is passed over the channel. So threads and forked processes can
+send requests concurrently: none receives another's response, and one that dies mid-request does not affect the others.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ import msgspec
 
 from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, framed
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 _ANSWERS: Final = msgspec.msgpack.Decoder(Response | Failure)
 
@@ -29,7 +28,7 @@ def ask(request: Request, channel: socket.socket, deadline_s: float) -> Response
     with ours:
         with theirs:
             socket.send_fds(channel, [TOKEN], [theirs.fileno()])
-            # The node says that it has the descriptor: macOS can lose one that is closed on its way.
+            # Wait until the node confirms the descriptor: macOS can lose one that is closed in transit.
             _wait_for_data(deadline_s, ours, channel)
         ours.settimeout(max(deadline_s - time.monotonic(), 0.001))
         _read(ours, len(TOKEN), deadline_s)
@@ -49,7 +48,7 @@ def wait_for_end(channel: socket.socket, deadline_s: float) -> None:
 
 
 def is_open(channel: socket.socket) -> bool:
-    """Tells whether the node is there, in any process that has a copy of the channel."""
+    """Whether the node is alive. Works in any process that has a copy of the channel."""
     try:
         _wait_for_data(0, channel)
         return channel.recv(1, socket.MSG_PEEK) != b""

@@ -14,7 +14,7 @@ from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 CONTROLLER_TIMEOUT_S: Final = 30.0
 
@@ -44,12 +44,12 @@ class Cluster(Helpers):
 
     @property
     def bootstrap_servers(self) -> str:
-        """Where clients find the cluster: all its nodes, running or not."""
+        """The addresses of all nodes, running or not."""
         return ",".join(endpoint for member in self._all.by_id.values() for endpoint in member.endpoints[:1])
 
     @checked
     def start(self, *nodes: int) -> Self:
-        """Starts nodes that were killed or stopped, with their data; without a number, all that are not running."""
+        """Restarts killed or stopped nodes with their data; without arguments, all that are not running."""
         if self._nodes is None:
             self._nodes = Members(self._count, self._config)
         for node in nodes:
@@ -64,21 +64,21 @@ class Cluster(Helpers):
         return self
 
     def close(self) -> None:
-        """Ends all nodes, and removes all that they have written."""
+        """Stops all nodes and removes their data."""
         members, self._nodes = self._nodes, None
         if members is not None:
             members.close()
 
     @checked
     def leader(self, topic: str, partition: int = 0) -> int:
-        """Returns which node leads a partition, as soon as one does that clients reach."""
+        """Waits until a partition has a leader that clients can reach, and returns its id."""
         leaders = self._leaders(topic)
         if partition not in leaders:
             raise ValueError(f"there is no partition {partition} of topic {topic}")
         return leaders[partition].id
 
     def controller(self) -> int:
-        """Returns which node is the active controller, as soon as one is."""
+        """Waits for an active controller, and returns its id."""
         deadline_s = time.monotonic() + CONTROLLER_TIMEOUT_S
         while time.monotonic() < deadline_s:
             for member in self._members:
@@ -91,25 +91,25 @@ class Cluster(Helpers):
     # Faults of whole nodes.
 
     def kill(self, node: int) -> None:
-        """Ends a node at once, as a power cut would. Its data stays, and `start` brings it back."""
+        """Kills a node, as a crash would. `start` restarts it with its data."""
         self._member(node).process.kill()
 
     def stop(self, node: int) -> None:
-        """Stops a node in good order: it hands over what it leads. `start` brings it back."""
+        """Stops a node by controlled shutdown, which moves its leaderships first. `start` restarts it."""
         self._member(node).process.stop()
 
     def pause(self, node: int) -> None:
-        """Has a node hang: it neither answers nor closes connections."""
+        """Freezes a node: it neither responds nor closes connections."""
         self._member(node).process.pause()
 
     def resume(self, node: int) -> None:
-        """Lets a node go on that was paused."""
+        """Resumes a paused node."""
         self._member(node).process.resume()
         self._apply_cuts()
 
     @checked
     def cut(self, one: int, other: int) -> None:
-        """Has nothing pass between two nodes any more, as if the cable between them were broken."""
+        """Partitions the network between two nodes."""
         self._member(one), self._member(other)
         if one == other:
             raise ValueError("a node cannot be cut off from itself")
@@ -118,7 +118,7 @@ class Cluster(Helpers):
 
     @checked
     def cut_off(self, node: int, *, clients: bool = True) -> None:
-        """Cuts a node off from all others and, unless told otherwise, from clients: their requests get no answer."""
+        """Isolates a node from all others and, by default, from clients, whose requests get no response."""
         self._member(node)
         self._cuts |= {frozenset((node, other)) for other in self.nodes if other != node}
         if clients:
@@ -126,7 +126,7 @@ class Cluster(Helpers):
         self._apply_cuts()
 
     def heal(self) -> None:
-        """Ends all cuts."""
+        """Removes all network partitions."""
         self._cuts.clear()
         self._without_clients.clear()
         self._apply_cuts()

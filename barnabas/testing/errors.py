@@ -1,5 +1,5 @@
-"""What goes wrong with a broker for tests."""
+"""The exception of `barnabas.testing`."""
 
 
 class BrokerError(Exception):
-    """The broker could not do what a test asked of it, or is gone. The text has the end of its log."""
+    """The broker failed a request of a test, or has exited. The message includes the end of its log."""

@@ -1,8 +1,7 @@
-"""What a test can ask of its broker, or of its cluster: to write and read records, to see what groups have done, and to
-have requests go wrong.
+"""The methods that `Broker` and `Cluster` share: writing and reading records, inspecting groups, injecting faults.
 
-The nodes answer over their own way to the tests, so none of this is held up by faults, and all of it may be called from
-a coroutine. Only what waits for others (`wait_for_records`, `wait_until_consumed`) has a twin to be awaited.
+They use the nodes' control channel, so faults do not affect them and they may be called from a coroutine. Only the
+methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ from barnabas.testing.arguments import checked, encoded, header_pairs, setting_t
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.members import Member
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 T = TypeVar("T")
 
@@ -51,7 +50,7 @@ class Helpers(ABC):
 
     @property
     def _running(self) -> list[Member]:
-        """The nodes that can answer now."""
+        """The nodes that can respond now."""
         return [each for each in self._all_members if each.process.is_running and not each.process.is_paused]
 
     @property
@@ -66,19 +65,20 @@ class Helpers(ABC):
 
     @property
     def schema_registry_url(self) -> str:
-        """Where clients find a schema registry. It starts at its first request, and a reset empties it."""
+        """The URL of a schema registry. It starts at its first request, and a reset empties it."""
         return f"http://{self._first.registry_port}"
 
     @property
     def rest_proxy_url(self) -> str:
-        """Where clients find a REST proxy. It starts at its first request."""
+        """The URL of a REST proxy. It starts at its first request."""
         return f"http://{self._first.rest_port}"
 
     @checked
     def decode(self, data: bytes | None) -> Any:
-        """Returns a key or a value with a schema's id as `json.loads` would: `decode(record.value)`. None stays None.
+        """Decodes a key or value with a schema id into JSON-like objects: `decode(record.value)`. None stays None.
 
-        Raises BrokerError if it has no schema of this registry."""
+        Raises BrokerError if its schema is not in this registry.
+        """
         if data is None:
             return None
         return json.loads(self._first.process.ask(Decode(self.schema_registry_url, bytes(data)), bytes))
@@ -92,10 +92,11 @@ class Helpers(ABC):
         *,
         message: str | None = None,
     ) -> bytes:
-        """Returns the bytes of a value under the latest schema of a subject, for `produce`.
+        """Encodes a value with the latest schema of a subject, for `produce`.
 
-        `schema` is the text of one to register there first. `message` names one of Protobuf's. Raises BrokerError if
-        the value does not fit."""
+        `schema` is the text of a schema to register first. `message` selects a Protobuf message. Raises BrokerError if
+        the value does not match the schema.
+        """
         request = Encode(self.schema_registry_url, json.dumps(value).encode(), subject, schema, message)
         data: bytes = self._first.process.ask(request, bytes)
         return data
@@ -121,9 +122,11 @@ class Helpers(ABC):
         partition: int | None = None,
         timestamp: int | None = None,
     ) -> Record:
-        """Writes a record, and returns it as it lies in the topic, which is created if it is missing.
+        """Writes a record, and returns it as stored. Creates the topic if it is missing.
 
-        Text becomes UTF-8. Without a partition, records with equal keys go to the same one, and others to the first."""
+        Strings are encoded as UTF-8. Without a partition, equal keys go to the same partition, and records without a
+        key to the first.
+        """
         content = encoded(key), encoded(value), header_pairs(headers)
         at_ms = time.time_ns() // 1_000_000 if timestamp is None else timestamp
         partitions = len(self._leaders(topic, creates=True))
@@ -143,21 +146,22 @@ class Helpers(ABC):
 
     @checked
     def records(self, topic: str, *, uncommitted: bool = False) -> list[Record]:
-        """Returns all records of a topic: partition by partition, each in its order. A topic that is missing has none.
+        """Returns all records of a topic, ordered by partition and offset. A missing topic has none.
 
-        Records of transactions that are open or were aborted are left out, unless `uncommitted` asks for them."""
+        Records of open or aborted transactions are omitted, unless `uncommitted` is set.
+        """
         return self._records(topic, uncommitted=uncommitted)
 
     def wait_for_records(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """Waits until a topic has so many records, and returns all that it has. Raises TimeoutError."""
+        """Waits until a topic has at least `count` records, and returns all of them. Raises TimeoutError."""
         return _blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
 
     async def wait_for_records_async(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """Does the same, and lets other tasks run meanwhile."""
+        """The async variant, which lets other tasks run while it waits."""
         return await _awaited(self._until_records(topic, count, timeout, uncommitted))
 
     # Groups.
@@ -166,23 +170,24 @@ class Helpers(ABC):
     def configure_group(self, group: str, config: Mapping[str, str]) -> None:
         """Sets keys of groups, such as `share.auto.offset.reset`. The group need not exist yet."""
         request = ConfigureGroup(group, setting_texts(config))
-        for member in self._members or [self._first]:  # Each node answers once it has the change itself.
+        for member in self._members or [self._first]:  # Each node responds once it has applied the change.
             member.process.ask(request)
 
     @checked
     def committed(self, group: str) -> dict[tuple[str, int], int]:
-        """Returns the offsets that a group has committed, by topic and partition. They are of the records that come
-        next. Those of a share group are the first that are neither accepted nor set aside."""
+        """Returns a group's committed offsets, by topic and partition. Each is the offset of the next record to read;
+        for a share group, of the first that is neither accepted nor archived."""
         if shares := self._shares(group):
             return {partition: share.start_offset for partition, share in shares.items()}
         return _retry(lambda: self._committed(group), f"no node coordinates group {group}")
 
     @checked
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
-        """Returns how many records a group has not committed yet, by topic and partition.
+        """Returns the number of records that a group has not committed yet, by topic and partition.
 
-        That is for the topics of which it has committed something, or for `topic`. A share group is done with a record
-        once it is accepted or set aside."""
+        It covers `topic`, or else the topics in which the group has committed offsets. A share group is done with a
+        record once it is accepted or archived.
+        """
         committed = self.committed(group)
         done = {partition: share.done for partition, share in self._shares(group).items()}
         topics = {name for name, _ in committed} if topic is None else {topic}
@@ -200,35 +205,37 @@ class Helpers(ABC):
         _blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
 
     async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """Does the same, and lets other tasks run meanwhile."""
+        """The async variant, which lets other tasks run while it waits."""
         await _awaited(self._until_consumed(topic, group, timeout))
 
     # Faults.
 
     @checked
     def fail(self, api: str | int, error: str | int, *, times: int | None = 1, client_id: str | None = None) -> None:
-        """Has the next requests of an API refused: `fail("Produce", "NOT_LEADER_OR_FOLLOWER", times=3)`.
+        """Fails the next requests of an API: `fail("Produce", "NOT_LEADER_OR_FOLLOWER", times=3)`.
 
-        `error` is a code of Kafka's, by name or number. With `times=None` it lasts until `clear_faults`. `client_id`
-        leaves all other clients alone."""
+        `error` is a Kafka error code, by name or number. With `times=None` the fault lasts until `clear_faults`.
+        `client_id` limits it to one client.
+        """
         self._add(Fault(str(api), error=str(error), times=times, client_id=client_id))
 
     @checked
     def delay(self, api: str | int, seconds: float, *, times: int | None = None, client_id: str | None = None) -> None:
-        """Has requests of an API wait before anything is done about them."""
+        """Delays requests of an API before they are processed."""
         self._add(Fault(str(api), delay_s=seconds, times=times, client_id=client_id))
 
     @checked
     def disconnect(
         self, api: str | int, *, is_late: bool = False, times: int | None = 1, client_id: str | None = None
     ) -> None:
-        """Closes the connection in place of an answer.
+        """Closes the connection instead of responding.
 
-        Nothing is done about the request; if `is_late`, all is done, and only the answer is lost."""
+        The request has no effect, unless `is_late` is set: then it is processed, and only the response is lost.
+        """
         self._add(Fault(str(api), disconnects=True, is_late=is_late, times=times, client_id=client_id))
 
     def clear_faults(self) -> None:
-        """Ends what `fail`, `delay` and `disconnect` have asked for."""
+        """Removes the faults of `fail`, `delay` and `disconnect`."""
         for member in self._running:
             member.process.ask(ClearFaults())
 
@@ -236,10 +243,10 @@ class Helpers(ABC):
         for member in self._running:
             member.process.ask(fault)
 
-    # What a failing test shows.
+    # Reports for failed tests.
 
     def summary(self) -> str:
-        """Returns a few lines about what is in the broker: topics with their records, groups with their lag."""
+        """Returns a short summary of the topics with their records and the groups with their lag."""
         lines = [
             f"topic {topic}: {len(self.records(topic))} record(s)"
             for topic in self._first.process.ask(Topics(), list[str])
@@ -255,22 +262,22 @@ class Helpers(ABC):
 
     @checked
     def log_text(self, node: int = 1, offset: int = 0) -> str:
-        """Returns a node's warnings and errors since its log had `offset` bytes. `barnabas.log.level=info` in the
-        configuration has it say more."""
+        """Returns a node's warnings and errors from byte `offset` of its log. Set `barnabas.log.level=info` for
+        more."""
         return next((each.process.log_text(offset) for each in self._all_members if each.id == node), "")
 
-    # How it is done.
+    # Internals.
 
     @property
     def _first(self) -> Member:
-        """Raises BrokerError if there is nobody to ask."""
+        """Raises BrokerError if no node is available."""
         members = self._members
         if not members:
             raise BrokerError("no node can be reached")
         return members[0]
 
     def _leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
-        """Returns who leads each partition. There are none if the topic is missing."""
+        """Returns the leader of each partition; empty if the topic is missing."""
 
         def find() -> dict[int, Member] | None:
             first = self._first
@@ -341,7 +348,7 @@ class Helpers(ABC):
 
 
 def _retry(attempt: Callable[[], T | None], problem: str) -> T:
-    """Returns what the attempt finds. None has it tried again: a leader was just elected, or has died."""
+    """Retries `attempt` while it returns None, as it does during a leader change, and returns its result."""
     deadline_s = time.monotonic() + LEADER_TIMEOUT_S
     while (found := attempt()) is None:
         if time.monotonic() >= deadline_s:

@@ -1,10 +1,10 @@
-"""Ports of the loopback that are free, and stay a node's own while it is down.
+"""Reserves free loopback ports for a node, even while it is down.
 
-A port that the system has drawn is safe only as long as a socket is bound to it. So one stays bound here, and never
-listens: Linux then lets the node bind the same port and listen, and gives it to nobody else.
+An ephemeral port is safe only while a socket is bound to it. So one stays bound here without listening: Linux then lets
+the node bind the same port and listen, and assigns it to no other process.
 
-Other systems bind no address twice. There the port is one that they draw for nobody, and the UDP port of the same
-number is bound in its place, so that other tests of this kind keep off it.
+Other systems cannot bind an address twice. There the port is chosen outside the ephemeral range, and the UDP port of
+the same number is bound as a marker for other test runs.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 
 HOST: Final = "127.0.0.1"
 NON_EPHEMERAL_PORTS: Final = range(16384, 32768)
-"""Linux draws ports from 32768 on, macOS from 49152 on."""
+"""Ephemeral ports start at 32768 on Linux and at 49152 on macOS."""
 TRIES_MAX: Final = 1000
 
 
