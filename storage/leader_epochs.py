@@ -99,10 +99,6 @@ class LeaderEpochs:
         """The epoch before the last one."""
         return self._epochs[-2] if len(self._epochs) > 1 else None
 
-    def start_offset_of(self, epoch: int) -> int | None:
-        slot = bisect_left(self._epochs, epoch)
-        return self._start_offsets[slot] if slot < len(self._epochs) and self._epochs[slot] == epoch else None
-
     def _changed(self) -> None:
         self.latest = self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
         self.dirty = True

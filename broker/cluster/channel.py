@@ -29,7 +29,7 @@ from raft.voters import Node
 if TYPE_CHECKING:
     from broker.cluster.controller_peers import ControllerPeers
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 FORWARDABLE: Final = frozenset(
     {
@@ -152,52 +152,52 @@ class ClusterControllerChannel:
     def forward(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
         return self._start(_PendingRequest(request, version, origin), self._timeout_s)
 
-    def _start(self, asked: _PendingRequest, timeout_s: float) -> asyncio.Future[Message]:
+    def _start(self, pending: _PendingRequest, timeout_s: float) -> asyncio.Future[Message]:
         loop = asyncio.get_running_loop()
         first = None
         if self._local is not None and self._local.is_active:
-            first = self._local.handle(*asked)
+            first = self._local.handle(*pending)
             if first.done() and first.exception() is None:
                 return first
         if len(self._waiting) >= WAITING_MAX:
             refused: asyncio.Future[Message] = loop.create_future()
             refused.set_exception(ApiError(ErrorCode.REQUEST_TIMED_OUT, "Too many requests wait for the controller."))
             return refused
-        task = loop.create_task(self._in_time(first, asked, timeout_s))
+        task = loop.create_task(self._in_time(first, pending, timeout_s))
         self._waiting.add(task)
         task.add_done_callback(self._waiting.discard)
         return task
 
     async def _in_time(
-        self, first: asyncio.Future[Message] | None, asked: _PendingRequest, timeout_s: float
+        self, first: asyncio.Future[Message] | None, pending: _PendingRequest, timeout_s: float
     ) -> Message:
         try:
             async with asyncio.timeout(timeout_s):
-                return await self._finish(first, asked)
+                return await self._finish(first, pending)
         except TimeoutError:
             is_known = self._leader() is not None or (self._local is not None and self._local.is_active)
             what = "The active controller did not answer" if is_known else "No controller was active"
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, f"{what} in time.") from None
 
-    async def _finish(self, first: asyncio.Future[Message] | None, asked: _PendingRequest) -> Message:
+    async def _finish(self, first: asyncio.Future[Message] | None, pending: _PendingRequest) -> Message:
         attempt, pause_s = first, RETRY_S
         while True:
             try:
                 if attempt is None and self._local is not None and self._local.is_active:
-                    attempt = self._local.handle(*asked)
+                    attempt = self._local.handle(*pending)
                 if attempt is not None:
                     return await attempt
                 node = self._leader()
                 if node is not None and node.id != self._node_id:
                     peers = self._peers_at(node)
-                    if not asked.origin.is_own:
-                        return await peers.forward(*asked)
-                    return await peers.ask(asked.request, asked.version)
+                    if not pending.origin.is_own:
+                        return await peers.forward(*pending)
+                    return await peers.ask(pending.request, pending.version)
             except ApiError as error:
                 if error.code != ErrorCode.NOT_CONTROLLER:
                     raise
             except OSError as error:
-                log.debug("the active controller did not answer: %s", error)
+                logger.debug("the active controller did not answer: %s", error)
             attempt = None
             has_changed = await self._wait_for_controller(pause_s)
             pause_s = RETRY_S if has_changed else min(2 * pause_s, RETRY_MAX_S)

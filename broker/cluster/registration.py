@@ -44,7 +44,7 @@ SHUTDOWN_POLL_S = 0.05
 # The longest pause between two attempts of a controller to register.
 RETRY_MAX_S = 1.0
 # After this many shutdown heartbeats find no controller, the broker stops; the next controller will not know of it.
-UNHEARD_FAREWELLS_MAX = 2
+FAILED_SHUTDOWN_HEARTBEATS_MAX = 2
 
 
 class BrokerState(Enum):
@@ -108,11 +108,11 @@ class BrokerLifecycle:
         self.is_unsupported = False
         """Whether the controller refused this broker because of features that it does not support."""
         self._is_ready = False
-        self._tells_cordoned = False
-        self._unheard_farewells = 0
+        self._reports_cordoned = False
+        self._failed_shutdown_heartbeats = 0
         self._peer_errors = PeerErrorLog(logger, clock.monotonic)
         self._offline_directories: list[Uuid] = []
-        self._untold: dict[Uuid, float] = {}
+        self._unreported: dict[Uuid, float] = {}
         """Failed directories that the controller has not acknowledged, with the time by which it must."""
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
@@ -153,7 +153,7 @@ class BrokerLifecycle:
     def on_directory_failure(self, directory: Uuid) -> None:
         if directory not in self._offline_directories:
             self._offline_directories.append(directory)
-            self._untold[directory] = self._clock.monotonic() + self._directory_failure_timeout_s
+            self._unreported[directory] = self._clock.monotonic() + self._directory_failure_timeout_s
             self._wake.set()
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None:
@@ -168,10 +168,10 @@ class BrokerLifecycle:
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         """Watches for this broker's own registration. This publisher is installed after those that must finish before
         the broker counts as caught up."""
-        self._tells_cordoned = (
+        self._reports_cordoned = (
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
         )
-        if delta.cluster_delta is not None and _someone_leaves(delta.cluster_delta):
+        if delta.cluster_delta is not None and _has_broker_shutting_down(delta.cluster_delta):
             self._wake.set()  # it is waiting to be told that all others know
         if self._state is BrokerState.STARTING:
             own = image.cluster.brokers.get(self._identity.broker_id)
@@ -220,7 +220,7 @@ class BrokerLifecycle:
                     f"is not accepted by the controller: {error}",
                     log_after_s=0.0 if self._epoch == NO_EPOCH else LOG_AFTER_S,
                 )
-                self._maybe_leave_unheard(error)
+                self._maybe_stop_without_controller(error)
                 self.is_unsupported = error.code == ErrorCode.UNSUPPORTED_VERSION
                 is_hopeless = error.code == ErrorCode.INCONSISTENT_CLUSTER_ID
                 if self._epoch == NO_EPOCH and (is_hopeless or self._clock.monotonic() >= give_up_s):
@@ -230,13 +230,13 @@ class BrokerLifecycle:
                     self._on_registration_lost()
             except Exception:
                 logger.exception("A request to the controller failed.")
-            self._check_untold()
+            self._check_unreported()
             await self._sleep(delay_s)
 
-    def _check_untold(self) -> None:
+    def _check_unreported(self) -> None:
         now_s = self._clock.monotonic()
-        for directory in [directory for directory, deadline_s in self._untold.items() if now_s >= deadline_s]:
-            del self._untold[directory]
+        for directory in [directory for directory, deadline_s in self._unreported.items() if now_s >= deadline_s]:
+            del self._unreported[directory]
             self._on_directory_untold(directory)
 
     def _on_registration_lost(self) -> None:
@@ -246,12 +246,12 @@ class BrokerLifecycle:
             self._may_stop.set_result(None)
             self._state = BrokerState.SHUTTING_DOWN
 
-    def _maybe_leave_unheard(self, error: ApiError) -> None:
+    def _maybe_stop_without_controller(self, error: ApiError) -> None:
         """Lets the last nodes of a cluster stop, since they have no quorum for a controlled shutdown."""
         if self._state is not BrokerState.PENDING_CONTROLLED_SHUTDOWN or error.code != ErrorCode.REQUEST_TIMED_OUT:
             return
-        self._unheard_farewells += 1
-        if self._unheard_farewells >= UNHEARD_FAREWELLS_MAX and not self._may_stop.done():
+        self._failed_shutdown_heartbeats += 1
+        if self._failed_shutdown_heartbeats >= FAILED_SHUTDOWN_HEARTBEATS_MAX and not self._may_stop.done():
             logger.warning("No controller can move the leaders of this broker; the broker stops nevertheless.")
             self._may_stop.set_result(None)
 
@@ -313,12 +313,12 @@ class BrokerLifecycle:
             want_shut_down=self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
             offline_log_dirs=told_offline,
         )
-        if self._tells_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
+        if self._reports_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
             request.cordoned_log_dirs = list(self._cordoned_directories())
         response = await self._channel.send(request, timeout_s=self._heartbeat_interval_s)
         assert isinstance(response, BrokerHeartbeatResponse)
         for directory in told_offline:
-            self._untold.pop(directory, None)
+            self._unreported.pop(directory, None)
         return self._on_heartbeat_response(response)
 
     def _on_heartbeat_response(self, response: BrokerHeartbeatResponse) -> float:
@@ -344,7 +344,7 @@ class BrokerLifecycle:
         return self._heartbeat_interval_s
 
 
-def _someone_leaves(delta: ClusterDelta) -> bool:
+def _has_broker_shutting_down(delta: ClusterDelta) -> bool:
     return any(broker is not None and broker.in_controlled_shutdown for broker in delta.brokers.changes.values())
 
 

@@ -51,19 +51,19 @@ Finish: TypeAlias = Callable[[Any], Message]
 Permitted: TypeAlias = tuple[Message, Finish]
 
 
-def permitted(request: Message, asker: Requester, image: MetadataImage) -> Permitted | None:
+def authorize(request: Message, requester: Requester, image: MetadataImage) -> Permitted | None:
     """Returns None if the request is not about single topics or configurations, or if all of it is allowed."""
     permit = _PERMITS.get(type(request))
-    return None if permit is None else permit(request, asker, image)
+    return None if permit is None else permit(request, requester, image)
 
 
-def _create_topics(request: CreateTopicsRequest, asker: Requester, _: MetadataImage) -> Permitted | None:
+def _create_topics(request: CreateTopicsRequest, requester: Requester, _: MetadataImage) -> Permitted | None:
     named = Counter(topic.name for topic in request.topics)
     names = [name for name, count in named.items() if count == 1 and name != CLUSTER_METADATA_TOPIC]
     refused: frozenset[str] = frozenset()
-    if not asker.allows(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
-        refused = asker.refused_topics(Operation.CREATE, names)
-    hidden = asker.refused_topics(Operation.DESCRIBE_CONFIGS, names, log=False)
+    if not requester.allows(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+        refused = requester.refused_topics(Operation.CREATE, names)
+    hidden = requester.refused_topics(Operation.DESCRIBE_CONFIGS, names, log=False)
     if not refused and not hidden:
         return None
 
@@ -84,16 +84,16 @@ def _create_topics(request: CreateTopicsRequest, asker: Requester, _: MetadataIm
     return replace(request, topics=[topic for topic in request.topics if topic.name not in refused]), finish
 
 
-def _delete_topics(request: DeleteTopicsRequest, asker: Requester, image: MetadataImage) -> Permitted | None:
+def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: MetadataImage) -> Permitted | None:
     """Without the Describe permission, a client learns neither a topic's name nor whether it exists."""
-    if asker.allows(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+    if requester.allows(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         return None
     by_id = {topic.topic_id: image.topics.by_id.get(topic.topic_id) for topic in request.topics if topic.name is None}
     names_by_id = {topic_id: topic.name for topic_id, topic in by_id.items() if topic is not None}
     names = {*request.topic_names, *(topic.name for topic in request.topics if topic.name is not None)}
     names |= set(names_by_id.values())
-    hidden = asker.refused_topics(Operation.DESCRIBE, names)
-    refused = asker.refused_topics(Operation.DELETE, names)
+    hidden = requester.refused_topics(Operation.DESCRIBE, names)
+    refused = requester.refused_topics(Operation.DELETE, names)
     counts = Counter([*request.topic_names, *((topic.name, topic.topic_id) for topic in request.topics)])
     results: list[DeleteTopicsResponse.DeletableTopicResult] = []
 
@@ -128,9 +128,9 @@ def _delete_topics(request: DeleteTopicsRequest, asker: Requester, image: Metada
     return (left, finish) if results else None
 
 
-def _create_partitions(request: CreatePartitionsRequest, asker: Requester, _: MetadataImage) -> Permitted | None:
+def _create_partitions(request: CreatePartitionsRequest, requester: Requester, _: MetadataImage) -> Permitted | None:
     named = Counter(topic.name for topic in request.topics)
-    refused = asker.refused_topics(Operation.ALTER, [name for name, count in named.items() if count == 1])
+    refused = requester.refused_topics(Operation.ALTER, [name for name, count in named.items() if count == 1])
     if not refused:
         return None
 
@@ -144,7 +144,7 @@ def _create_partitions(request: CreatePartitionsRequest, asker: Requester, _: Me
 
 
 def _alter_configs(
-    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, asker: Requester, _: MetadataImage
+    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, requester: Requester, _: MetadataImage
 ) -> Permitted | None:
     counts = Counter((each.resource_type, each.resource_name) for each in request.resources)
     refused: dict[tuple[int, str], ErrorCode] = {}
@@ -152,7 +152,7 @@ def _alter_configs(
         if count > 1 or config_type not in ConfigType.ALL:
             continue
         resource, owner = owner_of_config(config_type, name)
-        if not asker.allows(Operation.ALTER_CONFIGS, resource, owner):
+        if not requester.allows(Operation.ALTER_CONFIGS, resource, owner):
             refused[config_type, name] = REFUSALS[resource]
     if not refused:
         return None

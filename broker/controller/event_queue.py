@@ -16,7 +16,7 @@ from collections.abc import Callable, Generator
 from typing import NamedTuple, TypeAlias, TypeVar
 
 from broker.environment.environment import Clock
-from broker.environment.time_slicing import slice_end_s, work_on
+from broker.environment.time_slicing import run_until, slice_end_s
 from protocol.errors import ApiError, ErrorCode
 
 logger = logging.getLogger(__name__)
@@ -78,7 +78,7 @@ class ControllerEventQueue:
     def _is_done(self, steps: Steps[None], end_s: float) -> bool:
         """Goes on with the work. Returns False if the slice is over before it is done."""
         try:
-            return work_on(steps, self._clock, end_s)
+            return run_until(steps, self._clock, end_s)
         except ApiError as error:
             if error.code != ErrorCode.NOT_CONTROLLER:  # No failure: another controller does it from now on.
                 logger.warning("An operation that the controller began itself has failed: %s.", error)

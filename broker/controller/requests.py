@@ -27,11 +27,9 @@ if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
 
 ANSWERED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, apis.REMOVE_RAFT_VOTER})
-"""DescribeQuorum, AddRaftVoter and RemoveRaftVoter, which brokers forward."""
-
-
+"""Brokers forward these too."""
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
-"""CreateAcls and DeleteAcls, which a node without an authorizer rejects."""
+"""A node without an authorizer rejects these."""
 _CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
 """CreateTopics, DeleteTopics and CreatePartitions count against the controller mutation quota. From these versions on a
 request over the quota is rejected; older clients are throttled instead."""
@@ -76,11 +74,11 @@ class ControllerRequests:
             if request.SPEC.key in CHANGES_OF_ACLS:
                 return _failed(ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer"))
             return self._decide(request, version, origin)
-        from broker.controller.authorization import Requester, permitted  # only needed with an authorizer
+        from broker.controller.authorization import Requester, authorize  # only needed with an authorizer
 
         try:
             self._check(request, origin)
-            permit = permitted(request, Requester(authorizer, origin), self._controller.image)
+            permit = authorize(request, Requester(authorizer, origin), self._controller.image)
         except ApiError as error:
             return _failed(error)
         if permit is None:
@@ -95,7 +93,7 @@ class ControllerRequests:
             return self._controller.handle(request, version, origin.principal)
         charge = self._quota.charge(*origin.client, is_strict=version >= strict_version)
         decided = self._controller.handle(request, version, origin.principal, charge)
-        return then(decided, lambda answer: _told(answer, charge))
+        return then(decided, lambda response: _with_throttle_time(response, charge))
 
     def heartbeat(
         self,
@@ -135,8 +133,8 @@ def _failed(error: ApiError) -> asyncio.Future[Message]:
     return refused
 
 
-def _told(answer: Any, charge: Charge) -> Message:
+def _with_throttle_time(response: Any, charge: Charge) -> Message:
     """Sets the throttle time in the response."""
-    answer.throttle_time_ms = charge.throttle_ms
-    response: Message = answer
-    return response
+    response.throttle_time_ms = charge.throttle_ms
+    message: Message = response
+    return message

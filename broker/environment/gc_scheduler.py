@@ -20,7 +20,7 @@ although requests leave almost no garbage."""
 NEVER: Final = 2**30
 OLD: Final = 2_000
 """The number of old objects that are scanned again, which takes a millisecond or two."""
-FULL_LOOK_S: Final = 600.0
+FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
 """More young objects than this are frozen unscanned: a scan would take too long, and most belong to a response in
 progress."""
@@ -42,27 +42,27 @@ class GcScheduler:
     def start(self) -> None:
         gc.set_threshold(NEW, NEVER, NEVER)
         gc.callbacks.append(self._on_collection)
-        self._loop.call_later(FULL_LOOK_S, self._look_periodically)
+        self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
         """A GC callback: it can run at any point and on any thread."""
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
-            self._loop.call_soon_threadsafe(self._look_at_old)
+            self._loop.call_soon_threadsafe(self._collect_old)
 
-    def _look_at_old(self) -> None:
+    def _collect_old(self) -> None:
         self._is_due = False
         if count_objects() < MANY:
             gc.collect()
         if count_objects() > OLD:
             gc.freeze()
-            self._look_at_all_above(max(TOO_MUCH, self._known))
+            self._collect_all_above(max(TOO_MUCH, self._known))
 
-    def _look_periodically(self) -> None:
-        self._look_at_all_above(max(MUCH, self._known // 50))
-        self._loop.call_later(FULL_LOOK_S, self._look_periodically)
+    def _collect_periodically(self) -> None:
+        self._collect_all_above(max(MUCH, self._known // 50))
+        self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
-    def _look_at_all_above(self, growth: int) -> None:
+    def _collect_all_above(self, growth: int) -> None:
         if blocks_in_use() > self._known + growth:
             gc.unfreeze()
             gc.collect()

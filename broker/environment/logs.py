@@ -80,7 +80,7 @@ def configure(
     handler = logging.StreamHandler(stream or sys.stderr)
     handler.setFormatter(JsonFormatter() if as_json else LineFormatter())
     if isinstance(handler.stream, NonBlockingOutput):
-        handler.stream.tell_gap = gap_line(handler)
+        handler.stream.format_gap = gap_line(handler)
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(levels.get(ROOT, logging.INFO))

@@ -31,7 +31,7 @@ class NonBlockingOutput(io.TextIOBase):
     """A text stream whose `write` never waits. A line is written once it has ended."""
 
     def __init__(self, fd: int) -> None:
-        self.tell_gap: Callable[[int], str] = _format_gap
+        self.format_gap: Callable[[int], str] = _format_gap
         """Formats the notice about dropped lines."""
         self._fd = fd
         self._changed = threading.Condition()
@@ -115,7 +115,7 @@ class NonBlockingOutput(io.TextIOBase):
                 self._waiting_bytes -= len(piece)
                 if self._left_out and not self._lines:
                     count, self._left_out = self._left_out, 0
-                    self._add(self.tell_gap(count).encode(errors="backslashreplace"))
+                    self._add(self.format_gap(count).encode(errors="backslashreplace"))
                 self._changed.notify_all()
 
     def _write_out(self, piece: bytes) -> None:

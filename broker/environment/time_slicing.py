@@ -68,7 +68,7 @@ def is_slice_used_up(clock: Clock) -> bool:
     return began_s is not None and clock.monotonic() >= began_s + SLICE_S
 
 
-def work_on(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
+def run_until(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
     """Runs a generator, which yields wherever it can be interrupted, until it ends or `end_s`. Returns whether it
     ended."""
     for number, _ in enumerate(steps, 1):
@@ -89,7 +89,7 @@ def done(steps: Generator[None, None, T]) -> T:
 
 async def in_slices(steps: Iterator[None], clock: Clock) -> None:
     """Runs such a generator, yielding to the event loop between slices."""
-    while not work_on(steps, clock, slice_end_s(clock)):
+    while not run_until(steps, clock, slice_end_s(clock)):
         await asyncio.sleep(0)
 
 

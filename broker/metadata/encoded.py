@@ -69,7 +69,7 @@ class LongResponse:
         return encode_unsigned_varint(count + 1) if self._is_flexible else count.to_bytes(4, "big")
 
 
-async def answered_in_parts(
+async def encode_in_parts(
     things: Iterable[T],
     elements_of: Callable[[Sequence[T]], list[E]],
     response_of: Callable[[list[E]], Message],

@@ -193,11 +193,6 @@ class TopicsDelta:
             yield
         return TopicsImage(by_name, by_id)
 
-    def topic_was_deleted(self, name: str) -> bool:
-        """Whether the topic that had this name in the base image is gone, even if a new one has the name."""
-        base = self.image.by_name.get(name)
-        return base is not None and base.id in self.deleted_topic_ids
-
     def local_changes(self, broker_id: int) -> LocalReplicaChanges:
         changes = LocalReplicaChanges()
         for _ in self.collect_local_changes(broker_id, changes):

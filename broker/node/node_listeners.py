@@ -65,7 +65,7 @@ class NodeListeners:
             try:
                 self._bind(endpoint)
             except OSError as error:
-                raise self._refusal(error, endpoint) from error
+                raise self._bind_error(error, endpoint) from error
         for host in self._config.max_connections_per_ip_overrides:
             try:
                 self._hosts.find(host)
@@ -95,7 +95,7 @@ class NodeListeners:
                         security=self._security(endpoint),
                     )
                 except OSError as error:
-                    raise self._refusal(error, endpoint) from error
+                    raise self._bind_error(error, endpoint) from error
 
     def reconfigure(self, layers: ConfigLayers) -> None:
         self._config = layers.effective
@@ -146,10 +146,10 @@ class NodeListeners:
         self._bound[endpoint.listener_name] = sockets
         self.endpoints.append(endpoint._replace(port=sockets[0].getsockname()[1]))
 
-    def _refusal(self, error: OSError, endpoint: Endpoint) -> StartupError:
-        return StartupError(f"listeners: {error.strerror}{self._cure(error, endpoint)}")
+    def _bind_error(self, error: OSError, endpoint: Endpoint) -> StartupError:
+        return StartupError(f"listeners: {error.strerror}{self._suggest_fix(error, endpoint)}")
 
-    def _cure(self, error: OSError, taken: Endpoint) -> str:
+    def _suggest_fix(self, error: OSError, taken: Endpoint) -> str:
         if error.errno != errno.EADDRINUSE:
             return ""
         is_in_listeners = self._config.sources.get("listeners") not in (BUILT_IN, "--port")

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 _logger = logging.getLogger("broker.node.node")
 
-LOOK_S: Final = 5.0
+CHECK_INTERVAL_S: Final = 5.0
 """How often key and certificate files are checked for changes."""
 DAY_S: Final = 24 * 60 * 60.0
 WARNED_BEFORE: Final = timedelta(days=30)
@@ -132,8 +132,8 @@ class NodeSecurity:
         if self._secured and not self._is_watching:
             self._is_watching = True
             self._changed_ms = self._file_times()
-            self._jobs.start("certificates", LOOK_S, self._look)
-            self._jobs.start("ends of certificates", DAY_S, self._warn_of_ends, delay_s=0.0)
+            self._jobs.start("certificates", CHECK_INTERVAL_S, self._reload_changed_files)
+            self._jobs.start("ends of certificates", DAY_S, self._warn_of_expiry, delay_s=0.0)
 
     async def stop(self) -> None:
         await self._jobs.stop()
@@ -224,7 +224,7 @@ class NodeSecurity:
                 self._renewals.add(task)
                 task.add_done_callback(self._renewals.discard)
 
-    async def _look(self) -> None:
+    async def _reload_changed_files(self) -> None:
         """Renews the listeners whose files have changed."""
         times = await self._lane.run(self._file_times)
         changed = {path for path, changed_ms in times.items() if changed_ms != self._changed_ms.get(path, changed_ms)}
@@ -233,7 +233,7 @@ class NodeSecurity:
             if changed.intersection(_files_of(secured)):
                 await self._renew(secured)
 
-    def _warn_of_ends(self) -> None:
+    def _warn_of_expiry(self) -> None:
         now = datetime.fromtimestamp(self._environment.clock.wall_ms() / 1000, UTC)
         for secured in self._secured.values():
             terms = None if secured.incoming is None else secured.incoming.tls_state

@@ -12,8 +12,8 @@ from typing import Final
 
 from raft.peer_errors import PeerErrorLog
 
-LOOK_S: Final = 1.0
-START_TOLD_AFTER_S: Final = 5.0
+CHECK_INTERVAL_S: Final = 1.0
+START_REPORT_DELAY_S: Final = 5.0
 
 A_LEADER: Final = "a controller that leads the metadata quorum"
 
@@ -43,7 +43,7 @@ class WaitReporter:
 
     async def _watch(self) -> None:
         while True:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(CHECK_INTERVAL_S)
             self._report()
 
     def _report(self) -> None:
@@ -64,7 +64,7 @@ class WaitReporter:
                 f"waits for {what}",
                 detail=detail,
                 level=logging.INFO,
-                log_after_s=START_TOLD_AFTER_S,
+                log_after_s=START_REPORT_DELAY_S,
             )
 
 

@@ -29,7 +29,7 @@ class SupervisorOutput:
     def __init__(self, *, as_json: bool = False) -> None:
         self._formatter = JsonFormatter() if as_json else None
         if self._formatter is not None and isinstance(sys.stdout, NonBlockingOutput):
-            sys.stdout.tell_gap = gap_line(self._formatter)
+            sys.stdout.format_gap = gap_line(self._formatter)
 
     def tell(self, text: str, node_id: int | None = None, level: int = logging.WARNING) -> None:
         """Writes a line about node `node_id`. Only JSON lines include the level."""

@@ -3,7 +3,6 @@
     compact.py         the entry point: one pass over a log
     job.py             the input and the reports of a pass
     key_map.py         the latest offset of each key
-    segment_groups.py  groups segments to be merged
     chunks.py          reads a segment in large chunks
     transactions.py    tracks aborted batches and obsolete markers
     record_filter.py   selects the records to keep

@@ -11,18 +11,17 @@ from itertools import chain
 
 from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
-from storage import transaction_index
+from storage import offset_index, time_index, transaction_index
 from storage.compaction.chunks import SegmentChunk, corrupt, read_chunks
 from storage.compaction.compiled_map import new_key_map
 from storage.compaction.job import CompactionJob, CompactionResult, CompactionStats, Replacement, SourceSegment
 from storage.compaction.output import CleanedSegment
 from storage.compaction.record_filter import RecordFilter, in_current_format
-from storage.compaction.segment_groups import group_segments
 from storage.compaction.throttle import Throttle
 from storage.compaction.transactions import TransactionTracker
 from storage.files import Files
-from storage.offset_index import CorruptIndexError
-from storage.segment import LOG, TRANSACTION_INDEX, file_name
+from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError
+from storage.segment import INDEX, LOG, TIME_INDEX, TRANSACTION_INDEX, file_name
 from storage.transaction_index import AbortedTransaction
 
 
@@ -167,3 +166,38 @@ class _Pass:
             return []
         except CorruptIndexError as error:
             raise corrupt(path, 0, error) from None
+
+
+def group_segments(files: Files, job: CompactionJob, segments: list[SourceSegment]) -> list[list[SourceSegment]]:
+    """Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
+
+    A group must fit in one segment at its current size: its bytes, its index entries, and its offsets relative to the
+    first. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+    """
+    groups: list[list[SourceSegment]] = []
+    size = offset_entries = time_entries = 0
+    for segment in segments:
+        more_offset_entries = _size(files, job, segment, INDEX) // offset_index.ENTRY_BYTES
+        more_time_entries = _size(files, job, segment, TIME_INDEX) // time_index.ENTRY_BYTES
+        size += segment.size
+        offset_entries += more_offset_entries
+        time_entries += more_time_entries
+        if (
+            groups
+            and size <= job.segment_bytes
+            and offset_entries <= job.offset_index_entries_max
+            and time_entries <= job.time_index_entries_max
+            and (not segment.size or segment.end_offset - 1 - groups[-1][0].base_offset <= RELATIVE_OFFSET_MAX)
+        ):
+            groups[-1].append(segment)
+        else:
+            groups.append([segment])
+            size, offset_entries, time_entries = segment.size, more_offset_entries, more_time_entries
+    return groups
+
+
+def _size(files: Files, job: CompactionJob, segment: SourceSegment, suffix: str) -> int:
+    try:
+        return files.file_size(f"{job.directory}/{file_name(segment.base_offset, suffix)}")
+    except FileNotFoundError:
+        return 0

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import broker.coordinator.transactions.decisions
 from broker.coordinator.groups.offsets import OffsetStore
-from broker.coordinator.runtime.commit_waits import CommitTracker
+from broker.coordinator.runtime.commit_tracker import CommitTracker
 from broker.coordinator.transactions.transaction import with_new_epoch
 from protocol.errors import ErrorCode
 from storage.log import Log

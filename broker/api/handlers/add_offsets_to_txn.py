@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.transaction_requests import error_for
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ApiError, ErrorCode
@@ -36,4 +36,4 @@ def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> Answer[A
         frozenset({TopicPartition(GROUP_METADATA_TOPIC, node.groups.partition_for(request.group_id))}),
         CLIENT_VERSION,
     )
-    return mapped(response, respond)
+    return map_result(response, respond)

@@ -8,7 +8,7 @@ partitions of its transaction. Counterpart: KafkaApis.handleAddPartitionsToTxnRe
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.partition_requests import BATCH_VERSION
 from protocol.acls import Operation, ResourceType
 from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
@@ -37,4 +37,4 @@ def handle(request: AddPartitionsToTxnRequest, context: RequestContext) -> Answe
         (result,) = response.results_by_transaction
         return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=result.topic_results)
 
-    return mapped(partitions.add_partitions(batch, context.api_version, refused), respond)
+    return map_result(partitions.add_partitions(batch, context.api_version, refused), respond)

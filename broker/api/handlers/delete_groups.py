@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.results import in_portions, mapped
+from broker.coordinator.runtime.results import map_result, query_in_batches
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -29,11 +29,11 @@ def handle(request: DeleteGroupsRequest, context: RequestContext) -> HandlerResu
     if len(group_ids) > GROUPS_AT_ONCE:
         return _handle_slowly(group_ids, refused, context)
     response = context.node.groups.delete_groups(group_ids)
-    return mapped(response, lambda results: DeleteGroupsResponse(results=results + refused))
+    return map_result(response, lambda results: DeleteGroupsResponse(results=results + refused))
 
 
 async def _handle_slowly(
     group_ids: Sequence[str], refused: list[Result], context: RequestContext
 ) -> DeleteGroupsResponse:
-    results = await in_portions(group_ids, GROUPS_AT_ONCE, context.node.groups.delete_groups)
+    results = await query_in_batches(group_ids, GROUPS_AT_ONCE, context.node.groups.delete_groups)
     return DeleteGroupsResponse(results=refused + results)

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from broker.api.handlers.acls import check_filter
 from broker.api.handlers.context import AnyContext, HandlerResult
 from broker.environment.time_slicing import grouped, portions
-from broker.metadata.encoded import THINGS_AT_ONCE, EncodedResponse, answered_in_parts
+from broker.metadata.encoded import THINGS_AT_ONCE, EncodedResponse, encode_in_parts
 from broker.metadata.image import Acl
 from broker.security.acl_filter import AclFilter, Entry
 from protocol.errors import ApiError, ErrorCode
@@ -43,7 +43,7 @@ async def _respond_in_slices(acls: Iterable[Entry], wanted: AclFilter, context: 
         for _, acl in wanted.select(some):
             found.setdefault(_pattern(acl), []).append(acl)
         await asyncio.sleep(0)
-    return await answered_in_parts(found.items(), _resources, _response, context.api_version, context.node.clock)
+    return await encode_in_parts(found.items(), _resources, _response, context.api_version, context.node.clock)
 
 
 def _pattern(acl: Acl) -> Pattern:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, cast
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.metadata.encoded import THINGS_AT_ONCE, answered_in_parts
+from broker.metadata.encoded import THINGS_AT_ONCE, encode_in_parts
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_client_quotas import DescribeClientQuotasRequest, DescribeClientQuotasResponse
@@ -37,7 +37,7 @@ def handle(request: DescribeClientQuotasRequest, context: RequestContext) -> Han
 
     if len(entities) <= THINGS_AT_ONCE:
         return _response(entries_of(entities.items()))
-    return answered_in_parts(entities.items(), entries_of, _response, context.api_version, context.node.clock)
+    return encode_in_parts(entities.items(), entries_of, _response, context.api_version, context.node.clock)
 
 
 def _response(entries: list[Entry]) -> DescribeClientQuotasResponse:

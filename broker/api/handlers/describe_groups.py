@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.runtime.results import Answer, in_portions, mapped
+from broker.coordinator.runtime.results import Answer, map_result, query_in_batches
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -38,9 +38,9 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
 
     async def respond_slowly() -> DescribeGroupsResponse:
         """Monitoring tools request all groups at once."""
-        return respond(await in_portions(allowed, GROUPS_AT_ONCE, describe))
+        return respond(await query_in_batches(allowed, GROUPS_AT_ONCE, describe))
 
-    return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else mapped(describe(allowed), respond)
+    return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else map_result(describe(allowed), respond)
 
 
 def _unauthorized_result(group_id: str) -> Group:

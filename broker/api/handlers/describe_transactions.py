@@ -6,7 +6,7 @@ Topics that the sender may not describe are omitted. Counterpart: KafkaApis.hand
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, gathered, mapped
+from broker.coordinator.runtime.results import Answer, gather_results, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
@@ -29,7 +29,7 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext) -> Ans
                 state.topics = [topic for topic in state.topics if topic.topic not in hidden]
         return DescribeTransactionsResponse(transaction_states=states)
 
-    return mapped(gathered(responses), respond)
+    return map_result(gather_results(responses), respond)
 
 
 def _unauthorized_result(transactional_id: str) -> State:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.metadata.encoded import THINGS_AT_ONCE, answered_in_parts
+from broker.metadata.encoded import THINGS_AT_ONCE, encode_in_parts
 from broker.metadata.image import ScramCredential
 from protocol.errors import ErrorCode
 from protocol.messages.describe_user_scram_credentials import (
@@ -40,7 +40,7 @@ def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext
 
     if len(requested or credentials) <= THINGS_AT_ONCE:
         return _response(results_of(names))
-    return answered_in_parts(names, results_of, _response, context.api_version, context.node.clock)
+    return encode_in_parts(names, results_of, _response, context.api_version, context.node.clock)
 
 
 def _first_of(name: str, credentials: Credentials) -> int:

@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.transaction_requests import error_for
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -33,4 +33,4 @@ def handle(request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResp
         request.committed,
         client_version=2 if context.api_version >= EPOCH_BUMP_VERSION else 0,
     )
-    return mapped(response, respond)
+    return map_result(response, respond)

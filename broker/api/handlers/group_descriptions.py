@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeVar
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.results import Answer, in_portions, mapped
+from broker.coordinator.runtime.results import Answer, map_result, query_in_batches
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.schema import Message
@@ -61,6 +61,6 @@ def describe_visible_groups(
 
     async def respond_slowly() -> Message:
         """Monitoring tools request all groups at once."""
-        return respond(await in_portions(allowed, GROUPS_AT_ONCE, describe))
+        return respond(await query_in_batches(allowed, GROUPS_AT_ONCE, describe))
 
-    return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else mapped(describe(allowed), respond)
+    return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else map_result(describe(allowed), respond)

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.transaction_requests import error_for
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.acls import Operation, ResourceType
@@ -85,4 +85,4 @@ def _begin(request: InitProducerIdRequest, context: RequestContext) -> Answer[In
         is_two_phase_commit=request.enable2_pc,
         keeps_prepared=request.keep_prepared_txn,
     )
-    return mapped(response, respond)
+    return map_result(response, respond)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 
 BATCH_VERSION: Final = 3
@@ -20,7 +20,7 @@ def handle(request: LeaveGroupRequest, context: RequestContext) -> Answer[LeaveG
         return groups.classic.leave(request)
     member = LeaveGroupRequest.MemberIdentity(member_id=request.member_id)
     batch = LeaveGroupRequest(group_id=request.group_id, members=[member])
-    return mapped(groups.classic.leave(batch), _of_one_member)
+    return map_result(groups.classic.leave(batch), _of_one_member)
 
 
 def _of_one_member(response: LeaveGroupResponse) -> LeaveGroupResponse:

@@ -6,7 +6,7 @@ Without Describe on the cluster, a client sees only the groups that it may descr
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
@@ -21,7 +21,7 @@ def handle(request: ListGroupsRequest, context: RequestContext) -> Answer[ListGr
         response.groups = [group for group in response.groups if group.group_id not in hidden]
         return response
 
-    return mapped(result, respond)
+    return map_result(result, respond)
 
 
 def _group_id(group: ListGroupsResponse.ListedGroup) -> str:

@@ -7,7 +7,7 @@ Counterpart: KafkaApis.handleListTransactionsRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.listing import ListFilter, states_of
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
@@ -46,4 +46,4 @@ def handle(request: ListTransactionsRequest, context: RequestContext) -> Answer[
             ]
         return response
 
-    return mapped(context.node.transactions.list_transactions(wanted), respond)
+    return map_result(context.node.transactions.list_transactions(wanted), respond)

@@ -14,7 +14,7 @@ from broker.api.handlers.committed_topics import merge_results, split_committabl
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.offset_errors import commit_error
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 TOPIC_ID_VERSION: Final = 10
@@ -28,4 +28,4 @@ def handle(request: OffsetCommitRequest, context: RequestContext) -> Answer[Offs
     if not accepted:
         return OffsetCommitResponse(topics=merge_results(refused, ()))
     result = context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
-    return mapped(result, lambda response: OffsetCommitResponse(topics=merge_results(refused, response.topics)))
+    return map_result(result, lambda response: OffsetCommitResponse(topics=merge_results(refused, response.topics)))

@@ -6,7 +6,7 @@ Counterpart: KafkaApis.handleOffsetDeleteRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
@@ -35,7 +35,7 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> Answer[Offs
             indexes = [each.partition_index for each in missing]
             refused.append(_error_result(topic.name, indexes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     result = context.node.groups.delete_offsets(OffsetDeleteRequest(group_id=request.group_id, topics=known))
-    return mapped(result, lambda response: _with_refused(response, refused))
+    return map_result(result, lambda response: _with_refused(response, refused))
 
 
 def _error_result(name: str, indexes: list[int], error: ErrorCode) -> ResponseTopic:

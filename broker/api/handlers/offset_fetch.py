@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.offset_errors import fetch_group_error
-from broker.coordinator.runtime.results import Answer, gathered, mapped
+from broker.coordinator.runtime.results import Answer, gather_results, map_result
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import TopicsImage
@@ -40,19 +40,19 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
         return _handle_slowly(request, context)
     if context.api_version >= BATCH_VERSION:
         responses = [_fetch(group, request.require_stable, context) for group in request.groups]
-        return mapped(gathered(responses), lambda groups: OffsetFetchResponse(groups=groups))
+        return map_result(gather_results(responses), lambda groups: OffsetFetchResponse(groups=groups))
     topics = None
     if request.topics is not None:
         topics = [RequestTopic(name=each.name, partition_indexes=each.partition_indexes) for each in request.topics]
     group = RequestGroup(group_id=request.group_id, topics=topics)
-    return mapped(_fetch(group, request.require_stable, context), _of_one_group)
+    return map_result(_fetch(group, request.require_stable, context), _of_one_group)
 
 
 async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -> EncodedResponse:
     """Works in time slices, because lag monitors request all groups every few seconds."""
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
-        responses = gathered([_fetch(group, request.require_stable, context) for group in groups])
+        responses = gather_results([_fetch(group, request.require_stable, context) for group in groups])
         found = await responses if isinstance(responses, asyncio.Future) else responses
         await response.add(OffsetFetchResponse(groups=found), len(found))
     return response.encoded()
@@ -96,7 +96,7 @@ def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -
         response.topics += refused
         return response
 
-    return mapped(context.node.groups.fetch_offsets(client_of(context), group, require_stable), respond)
+    return map_result(context.node.groups.fetch_offsets(client_of(context), group, require_stable), respond)
 
 
 def _unauthorized_topics(topics: Iterable[RequestTopic | ResponseTopic], context: RequestContext) -> frozenset[str]:

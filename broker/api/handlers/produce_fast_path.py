@@ -28,7 +28,7 @@ from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
 from protocol.schema import decode, decode_prefix
 from protocol.topic_names import INTERNAL_TOPICS
-from storage.validation import NextBatch, has_sound_records, plain_limits
+from storage.validation import NextBatch, fast_path_limits, has_sound_records
 
 if TYPE_CHECKING:
     from protocol.records._native import Produced
@@ -118,7 +118,9 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
             latest_topic, settings = topic, replica.settings
             if settings.is_synced or replica.topic_partition.topic in INTERNAL_TOPICS:
                 return None
-            size_max, earliest_min, latest_max, needs_keys, only_codec = plain_limits(settings.rules_on_loop, now_ms)
+            size_max, earliest_min, latest_max, needs_keys, only_codec = fast_path_limits(
+                settings.rules_on_loop, now_ms
+            )
         state = replica.state
         start, size, _, _, _, _, latest = batch
         if (

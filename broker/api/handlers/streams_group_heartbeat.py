@@ -12,7 +12,7 @@ from broker.api.handlers.group_requests import client_of, with_offsets_topic
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode, some_of
 from broker.coordinator.groups.streams.topology import check_names, topics_named
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
@@ -33,7 +33,7 @@ def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> Ha
 
     def heartbeat() -> Answer[StreamsGroupHeartbeatResponse]:
         heard = context.node.groups.streams.heartbeat(client_of(context), request)
-        return mapped(heard, lambda heard: _respond(heard, context))
+        return map_result(heard, lambda heard: _respond(heard, context))
 
     return with_offsets_topic(context, heartbeat)
 

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.offset_errors import txn_commit_error
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
@@ -58,10 +58,10 @@ def handle(
         replace(request, topics=accepted), _operation(version), context.node.transaction_verifier
     )
     if isinstance(response, TxnOffsetCommitResponse | asyncio.Future):
-        return mapped(response, respond)
+        return map_result(response, respond)
 
     async def when_verified() -> Answer[TxnOffsetCommitResponse]:
-        return mapped(await response, respond)
+        return map_result(await response, respond)
 
     return when_verified()
 

@@ -21,7 +21,7 @@ def answer_of(result: Deferred[T]) -> Answer[T]:
     return cast(T, result.result()) if result.done() else result.as_future()
 
 
-def gathered(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
+def gather_results(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
     """Returns all answers as one, in their order. It is a value if none of them is a future."""
 
     async def gather() -> list[T]:
@@ -32,7 +32,7 @@ def gathered(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
     return list(cast(Sequence[T], answers))
 
 
-async def in_portions(items: Sequence[K], size: int, ask: Callable[[Sequence[K]], Answer[list[T]]]) -> list[T]:
+async def query_in_batches(items: Sequence[K], size: int, ask: Callable[[Sequence[K]], Answer[list[T]]]) -> list[T]:
     """Queries `size` items at a time, yielding to the event loop in between, and returns all results."""
     found: list[T] = []
     for some in slices(items, size):
@@ -44,9 +44,9 @@ async def in_portions(items: Sequence[K], size: int, ask: Callable[[Sequence[K]]
 
 def concat_results(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
     """Returns the items of all answers as one list, in their order."""
-    return mapped(gathered(answers), lambda parts: [item for part in parts for item in part])
+    return map_result(gather_results(answers), lambda parts: [item for part in parts for item in part])
 
 
-def mapped(answer: Answer[T], make: Callable[[T], R]) -> Answer[R]:
+def map_result(answer: Answer[T], make: Callable[[T], R]) -> Answer[R]:
     """Returns the answer that `make` makes of this one."""
     return then(answer, make) if isinstance(answer, asyncio.Future) else make(answer)

@@ -42,23 +42,23 @@ class LoopAlarms:
     def schedule(self, deadline_s: float, callback: Callable[[], None]) -> Alarm:
         delay_s = max(0.0, deadline_s - self._clock.monotonic())
         alarm = _LoopAlarm(callback)
-        alarm.timer = asyncio.get_running_loop().call_later(delay_s, self._ring, alarm)
+        alarm.timer = asyncio.get_running_loop().call_later(delay_s, self._on_due, alarm)
         return alarm
 
-    def _ring(self, alarm: _LoopAlarm) -> None:
+    def _on_due(self, alarm: _LoopAlarm) -> None:
         alarm.timer = None  # The handle refers to the alarm.
         self._ringing.append(alarm)
         if not self._is_waiting:
             if is_slice_used_up(self._clock):
                 self._wait()
             else:
-                self._answer()
+                self._run_due()
 
     def _wait(self) -> None:
         self._is_waiting = True
-        asyncio.get_running_loop().call_soon(self._answer)
+        asyncio.get_running_loop().call_soon(self._run_due)
 
-    def _answer(self) -> None:
+    def _run_due(self) -> None:
         self._is_waiting = False
         end_s = slice_end_s(self._clock)
         try:

@@ -17,7 +17,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 from typing import Protocol
 
-from broker.coordinator.runtime.results import Answer, answer_of, mapped
+from broker.coordinator.runtime.results import Answer, answer_of, map_result
 from broker.coordinator.transactions.transaction_verification import ProducerTransaction, SupportedOperation
 from broker.environment.deferred import Deferred
 from broker.metadata.image import MetadataImage
@@ -118,7 +118,7 @@ class AddPartitionsToTxnManager:
                     broker.close()
                 broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
             broker.ask(question)
-        return mapped(answer_of(question.answer), self._count_failures)
+        return map_result(answer_of(question.answer), self._count_failures)
 
     def _count_failures(self, errors: Errors) -> Errors:
         self.failures += len(errors)

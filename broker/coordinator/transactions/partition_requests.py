@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from broker.coordinator.runtime.results import Answer, gathered, mapped
+from broker.coordinator.runtime.results import Answer, gather_results, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
 from protocol.errors import ErrorCode
@@ -55,7 +55,7 @@ class PartitionRequests:
             )
 
         answers = [self._add(transaction, version, refused) for transaction in request.transactions]
-        return mapped(gathered(answers), respond)
+        return map_result(gather_results(answers), respond)
 
     def _add(
         self,
@@ -72,7 +72,7 @@ class PartitionRequests:
         producer = ProducerIdAndEpoch(transaction.producer_id, transaction.producer_epoch)
         transactional_id, asked = transaction.transactional_id, frozenset(partitions)
         if transaction.verify_only:
-            return mapped(
+            return map_result(
                 self._coordinator.verify_partitions(transactional_id, producer, asked),
                 lambda errors: {each: errors[each] for each in partitions},
             )
@@ -84,7 +84,7 @@ class PartitionRequests:
                 error = ErrorCode.INVALID_PRODUCER_EPOCH
             return dict.fromkeys(partitions, error)
 
-        return mapped(self._coordinator.add_partitions(transactional_id, producer, asked, client_version), respond)
+        return map_result(self._coordinator.add_partitions(transactional_id, producer, asked, client_version), respond)
 
 
 def _results(

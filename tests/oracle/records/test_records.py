@@ -28,7 +28,7 @@ from storage.validation import (
     RecordValidationError,
     ValidatedAppend,
     ValidationRules,
-    validate_for_append,
+    prepare_append,
 )
 from tests.oracle.records.oracle import NOW, Answer, ask, describe_batch, describe_record, texts
 from tests.support.batches import with_payload
@@ -196,15 +196,15 @@ class Case:
 
     def ours(self) -> ValidatedAppend | RecordValidationError:
         try:
-            return validate_for_append(
+            append = prepare_append(
                 self.data,
                 self.rules,
-                first_offset=500,
-                leader_epoch=7,
                 now_ms=NOW,
                 origin=self.origin,
                 allow_zstd=self.version >= 7 or self.origin != AppendOrigin.CLIENT,
             )
+            append.assign(500, 7)
+            return append
         except RecordValidationError as error:
             return error
 

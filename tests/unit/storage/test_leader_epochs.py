@@ -43,7 +43,6 @@ def test_lookups() -> None:
     assert [cache.epoch_for_offset(offset) for offset in (9, 10, 19, 20, 99)] == [None, 2, 2, 4, 4]
     assert cache.earliest == (2, 10)
     assert cache.previous == 2
-    assert (cache.start_offset_of(4), cache.start_offset_of(3)) == (20, None)
 
 
 def test_truncation() -> None:

@@ -29,7 +29,6 @@ from storage.validation import (
     prepare_append,
     recompresses,
     validate_assigned,
-    validate_for_append,
 )
 from tests.support.batches import resealed, with_payload
 
@@ -49,9 +48,9 @@ def append(
     origin: AppendOrigin = AppendOrigin.CLIENT,
     allow_zstd: bool = True,
 ) -> ValidatedAppend:
-    return validate_for_append(
-        data, rules, first_offset=500, leader_epoch=7, now_ms=NOW, origin=origin, allow_zstd=allow_zstd
-    )
+    validated = prepare_append(data, rules, now_ms=NOW, origin=origin, allow_zstd=allow_zstd)
+    validated.assign(500, 7)
+    return validated
 
 
 def refused(data: bytes, rules: ValidationRules = RULES) -> RecordValidationError:
@@ -473,7 +472,7 @@ def test_a_plain_batch_comes_out_as_if_it_had_been_looked_at_closely(
     sent = bytes(data[:cut] if cut < 0 else data)
     short = outcome(sent, rules, allow_zstd=allow_zstd, origin=origin)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(validation, "prepare_plain", lambda *_: None)
+        patch.setattr(validation, "prepare_fast_path", lambda *_: None)
         assert outcome(sent, rules, allow_zstd=allow_zstd, origin=origin) == short
 
 
@@ -488,4 +487,4 @@ def test_a_plain_batch_comes_out_as_if_it_had_been_looked_at_closely(
     ],
 )
 def test_what_is_plain_is_checked_in_one_go(data: bytes, rules: ValidationRules, is_plain: bool) -> None:
-    assert (validation.prepare_plain(memoryview(data), rules, NOW) is not None) is is_plain
+    assert (validation.prepare_fast_path(memoryview(data), rules, NOW) is not None) is is_plain

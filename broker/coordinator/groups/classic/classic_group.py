@@ -374,13 +374,13 @@ class ClassicGroup:
     def replace_static(self, group_instance_id: str, old_id: str, new_id: str) -> ClassicMember:
         """Gives a static member another id. Requests under the old id that are still parked are fenced."""
         old = self.members[old_id]
-        self.answer_join(
+        self.respond_to_join(
             old,
             JoinGroupResponse(
                 error_code=ErrorCode.FENCED_INSTANCE_ID, member_id=old_id, protocol_name=None, protocol_type=None
             ),
         )
-        self.answer_sync(old, SyncGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID))
+        self.respond_to_sync(old, SyncGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID))
         new = old.renamed(new_id)
         # The new id takes the place of the old one in the order of members.
         self.members = {
@@ -440,7 +440,7 @@ class ClassicGroup:
             leader=self.leader_id or "",
         )
 
-    def answer_join(self, member: ClassicMember, response: JoinGroupResponse) -> bool:
+    def respond_to_join(self, member: ClassicMember, response: JoinGroupResponse) -> bool:
         """Answers a parked JoinGroup. Returns False if there is none."""
         reply = member.awaiting_join
         if reply is None:
@@ -449,17 +449,17 @@ class ClassicGroup:
         reply(response)
         return True
 
-    def answer_all(self, error: ErrorCode) -> None:
+    def fail_pending_requests(self, error: ErrorCode) -> None:
         """Answers all parked requests with an error."""
         for member in self.members.values():
-            self.answer_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))
-            self.answer_sync(member, SyncGroupResponse(error_code=error))
+            self.respond_to_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))
+            self.respond_to_sync(member, SyncGroupResponse(error_code=error))
 
     def park_sync(self, member: ClassicMember, reply: SyncReply) -> None:
-        self.answer_sync(member, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))
+        self.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))
         member.awaiting_sync = reply
 
-    def answer_sync(self, member: ClassicMember, response: SyncGroupResponse) -> bool:
+    def respond_to_sync(self, member: ClassicMember, response: SyncGroupResponse) -> bool:
         reply, member.awaiting_sync = member.awaiting_sync, None
         if reply is None:
             return False

@@ -99,4 +99,4 @@ class ClassicGroups:
         """Answers all parked requests with NOT_COORDINATOR."""
         for group in self.groups.values():
             group.transition_to(GroupState.DEAD, 0)
-            group.answer_all(ErrorCode.NOT_COORDINATOR)
+            group.fail_pending_requests(ErrorCode.NOT_COORDINATOR)

@@ -71,7 +71,7 @@ class Membership:
             if member_id != UNKNOWN_MEMBER_ID:
                 return _refuse_join(reply, member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return self._join_new_group(client, request, reply, now_ms, [] if present is None else present.deletion())
-        if not self._has_room_for(group, member_id):
+        if not self._has_capacity_for(group, member_id):
             group.remove(member_id)
             return _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
         if not group.supports(request.protocol_type, (each.name for each in request.protocols)):
@@ -115,7 +115,7 @@ class Membership:
             logger.info("group %s of a newer protocol has no members: it becomes a classic group", group.group_id)
         return CoordinatorResult(None, [*replaced, record], on_done=on_done)
 
-    def _has_room_for(self, group: ClassicGroup, member_id: str) -> bool:
+    def _has_capacity_for(self, group: ClassicGroup, member_id: str) -> bool:
         size_max = self._settings.group_size_max
         member = group.members.get(member_id)
         if group.is_empty:
@@ -255,7 +255,7 @@ class Membership:
                 response.error_code = append_error(error)
                 reply(response)
             elif group.state is GroupState.STABLE and group.generation_id == generation_id:
-                group.answer_join(member, self._replaced_response(group, member, leader_before, client))
+                group.respond_to_join(member, self._replaced_response(group, member, leader_before, client))
 
         assignments = {each.member_id: each.assignment for each in group.members.values()}
         return CoordinatorResult(

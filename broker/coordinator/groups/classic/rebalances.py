@@ -86,8 +86,8 @@ class ClassicRebalancer:
 
     def drop(self, group: ClassicGroup, member: ClassicMember) -> None:
         """Removes a member. Its parked requests are answered with UNKNOWN_MEMBER_ID, so that it may join again."""
-        group.answer_join(member, JoinGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID, member_id=""))
-        group.answer_sync(member, SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
+        group.respond_to_join(member, JoinGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID, member_id=""))
+        group.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
 
     def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
@@ -170,7 +170,7 @@ class ClassicRebalancer:
         group.init_next_generation(now_ms)
         if group.is_empty:
             return self._record_empty(group)
-        self._answer_joins(group)
+        self._respond_to_joins(group)
         return NOTHING
 
     def _remove_absent(self, group: ClassicGroup) -> None:
@@ -204,10 +204,10 @@ class ClassicRebalancer:
             None, [group_metadata_record(group, {}, self._settings.group_value_version)], on_done=on_done
         )
 
-    def _answer_joins(self, group: ClassicGroup) -> None:
+    def _respond_to_joins(self, group: ClassicGroup) -> None:
         logger.info("group %s: generation %d has %d members", group.group_id, group.generation_id, len(group.members))
         for member in group.members.values():
-            group.answer_join(member, group.join_response(member.member_id))
+            group.respond_to_join(member, group.join_response(member.member_id))
             self.start_session(group, member)
             member.is_new = False
             group.pending_sync_members[member.member_id] = None
@@ -245,7 +245,7 @@ class ClassicRebalancer:
         """Makes the group stable, once its assignment is committed."""
         for member in group.members.values():
             member.assignment = assignments.get(member.member_id, NO_ASSIGNMENT)
-        self._answer_syncs(group, ErrorCode.NONE)
+        self._respond_to_syncs(group, ErrorCode.NONE)
         group.transition_to(GroupState.STABLE, now_ms)
         self._counters.completed_rebalances += 1
 
@@ -253,9 +253,9 @@ class ClassicRebalancer:
         assert group.state is GroupState.COMPLETING_REBALANCE
         for member in group.members.values():
             member.assignment = NO_ASSIGNMENT
-        self._answer_syncs(group, error)
+        self._respond_to_syncs(group, error)
 
-    def _answer_syncs(self, group: ClassicGroup, error: ErrorCode) -> None:
+    def _respond_to_syncs(self, group: ClassicGroup, error: ErrorCode) -> None:
         for member in group.members.values():
             response = SyncGroupResponse(
                 error_code=error,
@@ -263,7 +263,7 @@ class ClassicRebalancer:
                 protocol_name=None if error else group.protocol_name,
                 assignment=member.assignment,
             )
-            if group.answer_sync(member, response):
+            if group.respond_to_sync(member, response):
                 # The member's session could not end while it waited for the answer. From here on it has to send
                 # heartbeats.
                 self.start_session(group, member)

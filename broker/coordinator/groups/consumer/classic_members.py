@@ -75,7 +75,7 @@ class ClassicMembers:
     def _check_join(self, group: ConsumerGroup, request: JoinGroupRequest) -> None:
         if not (self._settings.may_upgrade or self._settings.may_downgrade):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        group.check_room(request.member_id, request.group_instance_id, self._settings.consumer_group_size_max)
+        group.check_max_size(request.member_id, request.group_instance_id, self._settings.consumer_group_size_max)
         names = [each.name for each in request.protocols]
         is_common = any(group.classic_protocols.get(name, 0) == group.classic_count for name in names)
         if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not is_common:

@@ -87,7 +87,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.count_subscription(before.topics, () if resolved is None else resolved.topics)
 
     def _count(self, before: ConsumerMember | None, after: ConsumerMember | None) -> None:
-        old, new = before or _NOBODY, after or _NOBODY
+        old, new = before or _NO_OWNERS, after or _NO_OWNERS
         if old.topics != new.topics:
             self.count_subscription(old.topics, new.topics)
         for tally, was, is_now in (
@@ -150,7 +150,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
 
     def preferred_assignor_after(self, before: ConsumerMember | None, after: ConsumerMember, default: str) -> str:
         """Returns the assignor that most members ask for once one of them has changed, or has joined."""
-        before = before or _NOBODY
+        before = before or _NO_OWNERS
         if before.assignor == after.assignor:
             return self.preferred_assignor(default)
         wanted = ReferenceCounts(self.assignors)
@@ -236,4 +236,4 @@ def _most_wanted(assignors: Mapping[str, int], default: str) -> str:
     return max(sorted(assignors), key=assignors.__getitem__, default=default)
 
 
-_NOBODY: Final = ConsumerMember(member_id="")
+_NO_OWNERS: Final = ConsumerMember(member_id="")

@@ -17,7 +17,7 @@ from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
-from broker.coordinator.groups.consumer.migration import check_upgrade, records_of, upgraded
+from broker.coordinator.groups.consumer.migration import check_upgrade, records_of, upgrade_group
 from broker.coordinator.groups.consumer.pattern_search import Hidden, PatternSearches
 from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.consumer.sessions import ConsumerSessions
@@ -65,10 +65,10 @@ class ConsumerHeartbeats:
             return self._leave(request, now_ms)
         new: list[CoordinatorRecord] = []
         group = self._group(request, new)
-        group.check_room(request.member_id, request.instance_id, self._settings.consumer_group_size_max)
+        group.check_max_size(request.member_id, request.instance_id, self._settings.consumer_group_size_max)
         member_id = request.member_id or self._new_id()
         before, present = self._member(group, member_id, request, new)
-        change = MemberUpdate(before, _updated(before, client, request), present)
+        change = MemberUpdate(before, _update_member(before, client, request), present)
         self._patterns.check(group, change.after.pattern)
         member = self._rebalances.go_on(group, change, request.topic_partitions, now_ms, new)
         self._sessions.prolong(group.group_id, member)
@@ -107,10 +107,10 @@ class ConsumerHeartbeats:
             new += classic.tombstones()
             return self._new_group(classic.group_id)
         check_upgrade(classic, self._settings)
-        group = upgraded(classic, self._new_group, self._topics)
+        group = upgrade_group(classic, self._new_group, self._topics)
         logger.info("group %s: the classic group becomes a consumer group, with its members", group.group_id)
         new += [*classic.tombstones(), *records_of(group)]
-        classic.answer_all(ErrorCode.REBALANCE_IN_PROGRESS)
+        classic.fail_pending_requests(ErrorCode.REBALANCE_IN_PROGRESS)
         for member in group.members.values():
             self._sessions.open(group.group_id, member)
         return group
@@ -181,7 +181,9 @@ class ConsumerHeartbeats:
         return CoordinatorResult(response, [records.current_record(group.group_id, away)], saw=(group.group_id,))
 
 
-def _updated(member: ConsumerMember, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> ConsumerMember:
+def _update_member(
+    member: ConsumerMember, client: ClientInfo, request: ConsumerGroupHeartbeatRequest
+) -> ConsumerMember:
     """Returns the member with what the request says. Most requests say nothing."""
     names, pattern, timeout_ms = (
         request.subscribed_topic_names,

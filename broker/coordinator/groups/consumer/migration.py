@@ -46,7 +46,7 @@ def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
         raise _cannot_upgrade(group, reason)
 
 
-def upgraded(
+def upgrade_group(
     group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], topics: TopicMetadataCache
 ) -> ConsumerGroup:
     """Returns the consumer group with the members of a classic one, and what these have."""

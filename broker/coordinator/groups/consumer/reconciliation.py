@@ -27,7 +27,7 @@ class TargetAssignment(NamedTuple):
     partitions: Partitions
 
 
-def reconciled(
+def reconcile(
     member: ConsumerMember,
     target: TargetAssignment,
     reported: Reported,

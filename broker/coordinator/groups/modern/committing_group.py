@@ -47,7 +47,7 @@ class CommittingGroup(GroupWithEpochs[E, T]):
             )
         return member
 
-    def check_room(self, member_id: str, instance_id: str | None, size_max: int) -> None:
+    def check_max_size(self, member_id: str, instance_id: str | None, size_max: int) -> None:
         """Refuses a new member that would be one too many."""
         is_known = member_id in self.members or instance_id in self.static_members
         if not is_known and len(self.members) >= size_max:

@@ -21,11 +21,11 @@ def describe_group(group: ShareGroup, topics: TopicMetadataCache) -> DescribedGr
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         assignor_name=assignor.NAME,
-        members=[_described_member(member, topics) for member in group.members.values()],
+        members=[_describe_member(member, topics) for member in group.members.values()],
     )
 
 
-def _described_member(member: ShareMember, topics: TopicMetadataCache) -> ShareGroupDescribeResponse.Member:
+def _describe_member(member: ShareMember, topics: TopicMetadataCache) -> ShareGroupDescribeResponse.Member:
     assigned = [
         replace(each, topic_name=name)
         for each in listed_as(ShareGroupDescribeResponse.TopicPartitions, member.assigned)

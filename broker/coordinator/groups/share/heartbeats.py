@@ -77,7 +77,7 @@ class _Heartbeat:
             self._new.append(records.member_record(group.group_id, member))
         topics = group.topics_after(member.member_id, member.topics)
         epoch = self._next_epoch(before, member, topics)
-        member = self._reconciled(member, epoch)
+        member = self._reconcile(member, epoch)
         self._groups.sessions.prolong(group.group_id, member)
         is_lacking = lacks_state(group.tracked, topics, self._groups.topics.image)
         response = ShareGroupHeartbeatResponse(
@@ -126,7 +126,7 @@ class _Heartbeat:
         self._new.append(records.epoch_record(group.group_id, group.epoch + 1, metadata_hash))
         return group.epoch + 1
 
-    def _reconciled(self, member: ShareMember, epoch: int) -> ShareMember:
+    def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
         """Returns the member with its target assignment, less the topics that it has given up since."""
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)

@@ -39,7 +39,9 @@ def epoch_record(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRe
     return CoordinatorRecord(ShareGroupMetadataKey(group_id=group_id), value, 0)
 
 
-def tracked_record(group_id: str, tracked: StatePartitionMetadata, image: TopicsImage) -> CoordinatorRecord:
+def state_partition_metadata_record(
+    group_id: str, tracked: StatePartitionMetadata, image: TopicsImage
+) -> CoordinatorRecord:
     """Leaves out deleted topics. The share coordinator removes their state by itself."""
     kind, by_id = ShareGroupStatePartitionMetadataValue, image.by_id
     tracked = tracked.only(by_id)
@@ -60,7 +62,7 @@ def tracked_record(group_id: str, tracked: StatePartitionMetadata, image: Topics
     return CoordinatorRecord(ShareGroupStatePartitionMetadataKey(group_id=group_id), value, 0)
 
 
-def tracked_of(value: ShareGroupStatePartitionMetadataValue | None) -> StatePartitionMetadata:
+def state_partition_metadata_of(value: ShareGroupStatePartitionMetadataValue | None) -> StatePartitionMetadata:
     if value is None:
         return StatePartitionMetadata()
     deleting = frozenset(each.topic_id for each in value.deleting_topics)

@@ -21,7 +21,7 @@ from broker.coordinator.groups.share import state_changes
 from broker.coordinator.groups.share.description import DescribedGroup
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
 from broker.coordinator.groups.share.state_changes import Calls
-from broker.coordinator.runtime.results import Answer, mapped
+from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import ReadSummary, SharePartitionKey, StateResult
 from broker.environment.time_slicing import portions
@@ -54,21 +54,21 @@ class ShareRequests:
         group_id = request.group_id
         if not self._shards.is_active:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        mistake = _mistake(request)
+        mistake = _validation_error(request)
         if mistake is not None:
-            return _refused(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
+            return _error_response(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
 
         def operation(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return heartbeat(shard.share, client, request, now_ms)
 
-        def respond(heard: HeartbeatResult) -> ShareGroupHeartbeatResponse:
-            if heard.needs_state and group_id not in self._initializing:
+        def respond(result: HeartbeatResult) -> ShareGroupHeartbeatResponse:
+            if result.needs_state and group_id not in self._initializing:
                 task = self._initializing[group_id] = asyncio.get_running_loop().create_task(self._initialize(group_id))
                 task.add_done_callback(lambda _: self._initializing.pop(group_id))
-            return heard.response
+            return result.response
 
-        heard = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _refused)
-        return mapped(heard, respond)
+        result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _error_response)
+        return map_result(result, respond)
 
     def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
@@ -193,7 +193,7 @@ def _failures(results: Results) -> dict[Uuid, StateResult]:
     return {key.topic_id: result for key, result in results.items() if result.error}
 
 
-def _mistake(request: ShareGroupHeartbeatRequest) -> str | None:
+def _validation_error(request: ShareGroupHeartbeatRequest) -> str | None:
     if not 0 < len(request.member_id) <= MEMBER_ID_LENGTH_MAX:
         return f"MemberId must have 1 to {MEMBER_ID_LENGTH_MAX} characters."
     for name, text in (("MemberId", request.member_id), ("GroupId", request.group_id), ("RackId", request.rack_id)):
@@ -206,7 +206,7 @@ def _mistake(request: ShareGroupHeartbeatRequest) -> str | None:
     return None
 
 
-def _refused(error: ApiError) -> HeartbeatResult:
+def _error_response(error: ApiError) -> HeartbeatResult:
     return HeartbeatResult(
         ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or error.code.message)
     )

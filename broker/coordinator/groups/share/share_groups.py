@@ -62,7 +62,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         return ShareGroup(group_id)
 
     def _replay_other(self, group: ShareGroup, key: Any, value: Any) -> None:
-        group.tracked = records.tracked_of(value)
+        group.tracked = records.state_partition_metadata_of(value)
 
     def _describe_group(self, group: ShareGroup) -> DescribedGroup:
         return describe_group(group, self.topics)
@@ -80,7 +80,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
             group, image = self.groups.get(group_id), self.topics.image
             if group is None or all(topic_id in image.by_id for topic_id in group.tracked.topic_ids):
                 return ()
-            return (records.tracked_record(group_id, group.tracked, image),)
+            return (records.state_partition_metadata_record(group_id, group.tracked, image),)
 
         def on_end(error: ErrorCode, count: int) -> None:
             if error:

@@ -91,5 +91,9 @@ def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
 def _recorded(
     groups: ShareGroups, group: ShareGroup, tracked: StatePartitionMetadata, reply: T
 ) -> CoordinatorResult[T]:
-    new = () if tracked == group.tracked else (records.tracked_record(group.group_id, tracked, groups.topics.image),)
+    new = (
+        ()
+        if tracked == group.tracked
+        else (records.state_partition_metadata_record(group.group_id, tracked, groups.topics.image),)
+    )
     return CoordinatorResult(reply, new, saw=(group.group_id,))

@@ -16,7 +16,7 @@ from protocol.messages.streams_group_describe import StreamsGroupDescribeRespons
 DescribedGroup: TypeAlias = Response.DescribedGroup
 
 
-def described_group(group: StreamsGroup) -> DescribedGroup:
+def describe_group(group: StreamsGroup) -> DescribedGroup:
     return DescribedGroup(
         group_id=group.group_id,
         group_state=group.state_name,

@@ -20,7 +20,7 @@ from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams import records, reports
 from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember
 from broker.coordinator.groups.streams.rebalances import RebalanceContext, StreamsRebalancer
-from broker.coordinator.groups.streams.reconciliation import TargetAssignment, reconciled
+from broker.coordinator.groups.streams.reconciliation import TargetAssignment, reconcile
 from broker.coordinator.groups.streams.sessions import StreamsSessions
 from broker.coordinator.groups.streams.statuses import Status, StatusCode
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
@@ -88,7 +88,7 @@ class StreamsHeartbeats:
             offsets = reports.reported_offsets(request, group.task_offsets.get(before.member_id, NO_OFFSETS))
             group.note_offsets(before.member_id, offsets)
         step = _MemberUpdate(known_as, before, reports.update_member(before, client, request))
-        member, delay = self._go_on(at, step, reported, new)
+        member, delay = self._reconcile(at, step, reported, new)
         if request.shutdown_application:
             _shut_down(group, member.member_id)
         response = self._response(at, request, step._replace(after=member), reported)
@@ -123,7 +123,7 @@ class StreamsHeartbeats:
             member = group.checked_member(member_id, instance_id)
             reports.check_epoch(member, request.member_epoch, reported)
             return member_id, member
-        group.check_room(member_id, instance_id, self._settings.streams_group_size_max)
+        group.check_max_size(member_id, instance_id, self._settings.streams_group_size_max)
         away = None if instance_id is None else group.static_member(instance_id)
         if away is None or (away.member_id == member_id and away.epoch != STATIC_LEAVING_EPOCH):
             logger.info("group %s: member %s joins", group.group_id, member_id)
@@ -141,7 +141,7 @@ class StreamsHeartbeats:
         )
         return away.member_id, back
 
-    def _go_on(
+    def _reconcile(
         self, at: RebalanceContext, step: _MemberUpdate, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[StreamsMember, Status | None]:
         """Returns the member in its next state, and the reason why its assignment waits. The records go to `new`."""
@@ -154,7 +154,7 @@ class StreamsHeartbeats:
         if delay is None and target.epoch < epoch:
             members = {**group.members, known_as: after}.values()
             target = TargetAssignment(epoch, self._rebalances.assign(at, epoch, members, new)[after.member_id])
-        member = reconciled(after, target, reported, group.others(known_as, after.process_id))
+        member = reconcile(after, target, reported, group.others(known_as, after.process_id))
         self._sessions.prolong(group.group_id, member)
         if member is not after:
             new.append(records.current_record(group.group_id, member))

@@ -31,7 +31,7 @@ class OtherOwners(NamedTuple):
     hold_in_same_process: Callable[[Task], bool]
 
 
-def reconciled(
+def reconcile(
     member: StreamsMember, target: TargetAssignment, reported: Tasks | None, others: OtherOwners
 ) -> StreamsMember:
     """Returns the next state of a member, or the same one if it cannot go on. `reported` has the tasks that the member

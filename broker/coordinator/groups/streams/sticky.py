@@ -94,13 +94,15 @@ class _Plan:
             reached, standby = offsets.get(member.member_id, NO_OFFSETS).reached, member.assigned.standby
             for task in standby.union(reached):
                 ranked.setdefault(task, []).append((task not in standby, -reached.get(task, 0), index))
-        self._keepers = {task: [self.threads[each[-1]] for each in sorted(ranks)] for task, ranks in ranked.items()}
+        self._state_holders = {
+            task: [self.threads[each[-1]] for each in sorted(ranks)] for task, ranks in ranked.items()
+        }
         """The members with a copy of a task's state: standby tasks first, then state on disk, the newest first."""
 
     def place_active(self, tasks: list[Task]) -> None:
         share = self._active_share
         left = [task for task in tasks if not self._offer(self._runners.get(task), task, share)]
-        left = [task for task in left if not self._offer(self._best_keeper(task), task, share)]
+        left = [task for task in left if not self._offer(self._best_state_holder(task), task, share)]
         self._spread(sorted(left), share)
 
     def place_standby(self, tasks: list[Task], replicas: int) -> None:
@@ -109,15 +111,15 @@ class _Plan:
         for task in tasks:
             for _ in range(min(replicas, len(self._processes) - 1)):
                 runner = self._runners.get(task)
-                if not (self._offer(runner, task, share) or self._offer(self._best_keeper(task), task, share)):
+                if not (self._offer(runner, task, share) or self._offer(self._best_state_holder(task), task, share)):
                     left.append(task)
         self._spread(sorted(left, reverse=True), share)
 
-    def _best_keeper(self, task: Task) -> _Thread | None:
+    def _best_state_holder(self, task: Task) -> _Thread | None:
         """Returns the member with the best copy. One with a worse copy wins only if it has less to do, and so has its
         process."""
         best = None
-        for each in self._keepers.get(task, ()):
+        for each in self._state_holders.get(task, ()):
             if task not in each.process.tasks and (
                 best is None or (each.process.load < best.process.load and each.count < best.count)
             ):

@@ -10,7 +10,7 @@ from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Groups, GroupT
 from broker.coordinator.groups.modern.modern_groups import ModernGroups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.groups.streams.description import DescribedGroup, described_group
+from broker.coordinator.groups.streams.description import DescribedGroup, describe_group
 from broker.coordinator.groups.streams.heartbeats import StreamsHeartbeats
 from broker.coordinator.groups.streams.rebalances import StreamsRebalancer
 from broker.coordinator.groups.streams.records import RECORDS
@@ -60,7 +60,7 @@ class StreamsGroups(ModernGroups[StreamsGroup, DescribedGroup]):
             group.topology = None if value is None else Topology(value)
 
     def _describe_group(self, group: StreamsGroup) -> DescribedGroup:
-        return described_group(group)
+        return describe_group(group)
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for group in self.groups.values():

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from broker.coordinator.runtime.replies import DeferredReplyQueue
+from broker.coordinator.runtime.commit_tracker import DeferredReplyQueue
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, TimedOperation, TimerKey
 from broker.coordinator.runtime.timers import KeyedTimers, LoopAlarms
 from broker.environment.environment import SystemClock

@@ -77,7 +77,7 @@ async def test_a_look_at_everything_finds_the_rest_once_memory_has_grown(
     collection: GcScheduler, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     frozen = await left_alone(collection, monkeypatch)
-    look = collection._look_periodically if name == "MUCH" else collection._look_at_old
+    look = collection._collect_periodically if name == "MUCH" else collection._collect_old
     collection._known = 0
     monkeypatch.setattr(gc_scheduler, name, 2 * gc_scheduler.blocks_in_use())
     look()
@@ -95,7 +95,7 @@ async def test_what_comes_and_goes_is_no_reason_to_look_at_everything(
     collection._known = gc_scheduler.blocks_in_use()
     for _ in range(20):
         some = [[each] for each in range(5_000)]
-        collection._look_at_old()
+        collection._collect_old()
         assert gc.get_freeze_count() > len(some)
         del some
     assert frozen() is not None

@@ -145,7 +145,7 @@ def test_a_topic_created_again_under_its_name_is_another_topic() -> None:
     following = delta.apply(PROVENANCE)
     assert following.topics.by_name["t"].id == uuid(2) and list(following.topics.by_id) == [uuid(2)]
     topics = delta.topics_delta
-    assert topics is not None and topics.topic_was_deleted("t")
+    assert topics is not None and topics.image.by_name["t"].id in topics.deleted_topic_ids
     changes = topics.local_changes(1)
     assert set(changes.deletes) == {TopicPartition("t", 0), TopicPartition("t", 1)}
     assert set(changes.elected_leaders) == {TopicPartition("t", 0)}

@@ -212,7 +212,8 @@ async def test_a_snapshot_becomes_one_delta_that_also_removes() -> None:
     image, manifest = bench.recorder.images[-1], bench.recorder.manifests[-1]
     assert image.topics == target.topics and image.provenance.snapshot_id == OffsetAndEpoch(20, 1)
     assert manifest.is_snapshot and bench.recorder.deltas[-1].topics_delta is not None
-    assert bench.recorder.deltas[-1].topics_delta.topic_was_deleted("a")
+    topics = bench.recorder.deltas[-1].topics_delta
+    assert topics.image.by_name["a"].id in topics.deleted_topic_ids
 
 
 async def test_a_log_may_begin_with_a_snapshot() -> None:

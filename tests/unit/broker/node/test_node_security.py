@@ -96,7 +96,7 @@ def test_brokers_that_would_not_accept_each_other_do_not_start() -> None:
 
 async def test_a_key_store_of_both_directions_is_read_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """To decrypt one takes many milliseconds."""
-    monkeypatch.setattr(node_security, "LOOK_S", 0.01)
+    monkeypatch.setattr(node_security, "CHECK_INTERVAL_S", 0.01)
     file, read = tmp_path / "key.pem", DiskFiles.read_bytes
     file.write_text(pem_file(AUTHORITY.issue()))
     paths: list[str] = []
@@ -118,7 +118,7 @@ async def test_a_key_store_of_both_directions_is_read_once(tmp_path: Path, monke
 async def test_files_that_change_are_read_anew(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(node_security, "LOOK_S", 0.01)
+    monkeypatch.setattr(node_security, "CHECK_INTERVAL_S", 0.01)
     file, successor = tmp_path / "key.pem", Authority()
     file.write_text(pem_file(AUTHORITY.issue()))
     store = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(file)}
