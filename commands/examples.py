@@ -1,6 +1,6 @@
-"""Examples below the help of each command, as they can be typed.
+"""The examples at the end of each command's help.
 
-In this order those about things that a new node has work one after the other, and a test runs them.
+The ones that need only a new node work in this order, and a test runs them.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import argparse
 from typing import Final
 
 SHOWN_MAX: Final = 3
-"""So many are shown for a command with actions, which have their own."""
+"""The limit for a command with actions, since each action has its own examples."""
 _EXAMPLES: Final = r"""
 topic create orders -p 3
 produce orders hello 'hello again'
@@ -128,14 +128,14 @@ cub zk-ready localhost:2181 30
 
 
 class CommandParser(argparse.ArgumentParser):
-    """A parser whose help ends in examples. So do those of its actions."""
+    """A parser whose help ends with examples, as does that of its subparsers."""
 
     def format_help(self) -> str:
         return super().format_help() + examples_text(self.prog, has_actions=self._subparsers is not None)
 
 
 def examples(command: str) -> list[str]:
-    """Returns the lines of a command such as `topic create`. Some have options between its words."""
+    """Returns the examples of a command such as `topic create`, including those with options between its words."""
     words = command.split()[command.startswith("barnabas") :]
     lines = [line for line in _EXAMPLES.splitlines() if line]
     return [line for line in lines if line.split()[:1] == words[:1] and {*words} <= {*line.split()}] if words else lines

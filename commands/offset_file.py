@@ -17,7 +17,7 @@ from protocol.ids import TopicPartition
 
 class Entry(NamedTuple):
     group: str | None
-    """None where the line holds for whatever group is meant."""
+    """None if the line applies to any group."""
     partition: TopicPartition
     offset: int
     type: object = None
@@ -42,13 +42,13 @@ def read_offsets(file: str) -> list[Entry]:
 
 
 def offsets_for(entries: list[Entry], group: str) -> Offsets:
-    """Returns what the entries say of a group."""
+    """Returns the offsets that the entries give for a group."""
     return {each.partition: each.offset for each in entries if each.group in (None, group)}
 
 
 def _from_csv(file: str, text: str) -> Iterator[Entry]:
-    """Reads lines such as TOPIC,PARTITION,OFFSET, with a group in front or without, also where a spreadsheet has saved
-    them: with semicolons or tabs, empty cells behind, and perhaps a heading."""
+    """Parses [GROUP,]TOPIC,PARTITION,OFFSET lines, also as spreadsheets save them: with semicolons or tabs, trailing
+    empty cells, and a header row."""
     lines = text.splitlines()
     delimiter = next((each for each in _DELIMITERS if any(len(row) > 2 for row in _rows(lines, each))), ",")
     has_begun = False
@@ -74,7 +74,7 @@ _ROUNDED: Final = ": let the spreadsheet show numbers as plain digits, and save 
 
 
 def _rows(lines: Iterable[str], delimiter: str) -> Iterator[list[str]]:
-    """Yields the rows that are not empty, without the empty cells behind."""
+    """Yields the non-empty rows, without trailing empty cells."""
     for cells in csv.reader(lines, delimiter=delimiter, skipinitialspace=True):
         row = [cell.strip() for cell in cells]
         while row and not row[-1]:
@@ -84,7 +84,7 @@ def _rows(lines: Iterable[str], delimiter: str) -> Iterator[list[str]]:
 
 
 def _from_json(file: str, text: str) -> Iterator[Entry]:
-    """Reads objects, one a line or in any other layout, and perhaps in a list."""
+    """Parses JSON objects in any layout, optionally inside a list."""
     for number, found in enumerate(_objects(file, text), 1):
         try:
             entry = Entry(found.get("group"), TopicPartition(found["topic"], found["partition"]), found["offset"])

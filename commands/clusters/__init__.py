@@ -1,7 +1,7 @@
-"""Commands for people, about any Kafka cluster: `barnabas topic`, `barnabas group` and the others, a file each.
+"""The commands that work with any Kafka cluster: `barnabas topic`, `barnabas group` and the others, one module each.
 
-Every file has `add(parser)`, which describes its command line and sets `run`, a function from the parsed options to an
-exit code. Only the command that is called is imported, and it imports what it needs when it runs.
+Each module has `add(parser)`, which defines its arguments and sets `run`, a function from the parsed options to an exit
+code. `main.py` imports only the command that is called.
 """
 
 from __future__ import annotations
@@ -28,4 +28,4 @@ COMMANDS: Final = {
     "top": "watch rates, lag and problems",
     "bundle": "collect diagnostics for a support request, without secrets",
 }
-"""The names of the commands, which are those of their modules, with the line that `barnabas --help` has for each."""
+"""The names of the commands, with their lines in `barnabas --help`."""

@@ -80,7 +80,7 @@ def _parse_spec(options: argparse.Namespace) -> AclSpec:
 
 
 def _find_acls(client: Client, wanted: AclSpec, *, with_wider: bool) -> dict[Pattern, list[Entry]]:
-    """Returns the ACLs that words fit (`matches_spec`)."""
+    """Returns the ACLs that match the spec."""
     found = {
         pattern: [entry for entry in entries if matches_spec(wanted, pattern, entry, with_wider=with_wider)]
         for pattern, entries in describe_acls(client, EVERYTHING).items()

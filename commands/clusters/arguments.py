@@ -1,4 +1,4 @@
-"""Options that all commands have alike: where the cluster is, how to log in, and how to answer."""
+"""The options that all commands share: bootstrap servers, client properties and output format."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ BOOTSTRAP: Final = "BARNABAS_BOOTSTRAP_SERVER"
 COMMAND_CONFIG: Final = "BARNABAS_COMMAND_CONFIG"
 DEFAULT_BOOTSTRAP: Final = "localhost:9092"
 CONTACT_TIMEOUT_S: Final = 10.0
-"""A node that was just started serves by then; whoever mistyped its address does not wait for a minute."""
+"""Long enough for a node that is just starting, and short enough for a mistyped address."""
 
 
 def add_actions(parser: argparse.ArgumentParser) -> Actions:
-    """Adds the place for the actions of a command (`add_action`), and before it what all of them have."""
+    """Adds the common options, and the subparsers for `add_action`."""
     add_common(parser)
     return parser.add_subparsers(title="actions", metavar="ACTION", required=True)
 
@@ -38,11 +38,11 @@ def add_action(
     has_rows: bool = True,
     asks: bool = False,
 ) -> argparse.ArgumentParser:
-    """Adds an action with the options that all have, and returns its parser.
+    """Adds an action with the common options, and returns its parser.
 
-    `run` does it, or is the name of a module with such a function, which is imported then. `text` is the help, and
-    `asks` says that it asks before it does something. What is wrong between its options it tells by
-    `usage_error`."""
+    `text` is its help. `asks` adds --yes for an action that asks for confirmation. `run` reports conflicting options
+    with `usage_error`.
+    """
     parser = actions.add_parser(name, help=text, aliases=aliases, description=f"{text[0].upper()}{text[1:]}.")
     add_common(parser, is_again=True)
     if has_rows:
@@ -54,7 +54,7 @@ def add_action(
 
 
 def usage_error(options: argparse.Namespace, problem: str) -> NoReturn:
-    """Ends the process as argparse does where a command line makes no sense."""
+    """Exits with a usage error, as argparse does."""
     parser: argparse.ArgumentParser = options.parser
     parser.error(problem)
 
@@ -68,8 +68,7 @@ def add_names(
     name: str = "names",
     metavar: str | None = None,
 ) -> None:
-    """Adds the names of things that there are in the cluster, which shells complete. `count` is what argparse calls
-    nargs."""
+    """Adds a positional argument for names that the shell completes from the cluster. `count` is argparse's nargs."""
     named = parser.add_argument(name, metavar=metavar or kind.upper(), nargs=count, help=text)
     named.completer = _completer(kind)  # type: ignore[attr-defined]  # argcomplete looks for it
 
@@ -84,9 +83,10 @@ def _completer(kind: str) -> Callable[..., list[str]]:
 
 
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds what every command has that answers by rows.
+    """Adds the options of every command that prints rows.
 
-    `is_again` says that the parser above has it, too: then it may stand before the action or behind it."""
+    `is_again` means that the parent parser has them too, so they may come before or after the action.
+    """
     add_cluster(parser, is_again=is_again)
     shape = parser.add_mutually_exclusive_group()
     for each, text in ((OutputMode.JSON, "print an object a line, as in a pipe"), (OutputMode.TABLE, "print a table")):
@@ -101,7 +101,7 @@ def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> No
 
 
 def add_cluster(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds where the cluster is, and how to log in."""
+    """Adds --bootstrap-server and --command-config."""
 
     def default(value: str | None) -> str | None:
         return argparse.SUPPRESS if is_again else value
@@ -133,12 +133,12 @@ def add_template(parser: argparse.ArgumentParser) -> None:
 
 
 def add_yes(parser: argparse.ArgumentParser) -> None:
-    """Adds what commands have that ask before they do something."""
+    """Adds --yes."""
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
 def bootstrap_of(options: argparse.Namespace) -> str:
-    """Returns where the cluster is, as `bootstrap.servers` has it."""
+    """Returns the bootstrap servers."""
     told: str | None = options.bootstrap_server or os.environ.get(BOOTSTRAP)
     if not told and options.command_config is not None:
         told = read_properties(options.command_config).get("bootstrap.servers")
@@ -151,8 +151,7 @@ def client_of(
     options: argparse.Namespace,
     settings: Settings = Settings(contact_timeout_s=CONTACT_TIMEOUT_S),  # noqa: B008
 ) -> Client:
-    """Returns a client of the cluster. It is closed by `with`. The `settings` hold where the user has not said
-    otherwise."""
+    """Returns a client, for use in a `with` statement. `settings` are defaults that the user can override."""
     pairs: list[str] = getattr(options, "client_properties", [])
     return open_client(bootstrap_of(options), options.command_config, settings, pairs=pairs)
 

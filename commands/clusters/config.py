@@ -24,7 +24,7 @@ KINDS: Final = {
     "group": ("GROUP", "a group"),
     "client-metrics": ("NAME", "a subscription to metrics of clients"),
 }
-"""What has settings: how its name is called, and which can be given. The cluster's are those of all brokers."""
+"""The kinds of resources, with the metavar and help of their names. `cluster` is the default of all brokers."""
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -103,8 +103,8 @@ def _run_change(options: argparse.Namespace) -> int:
 
 
 def _check_keys(kind: str, keys: Iterable[str]) -> None:
-    """Raises Unknown for a key that no Apache Kafka has. Clusters take any key for brokers, since it may be that of a
-    plug-in, and remove any."""
+    """Raises UnknownNameError for a key that Apache Kafka does not have. The cluster itself would set any broker key,
+    since it may belong to a plug-in, and would remove any key."""
     known = known_keys(kind)
     for key in keys:
         plain = key.split(".", 3)[-1] if key.startswith(_OF_LISTENER) else key
@@ -124,7 +124,8 @@ _TYPES: Final = {
 
 
 def _resolve_resources(client: Client, kind: str, name: str) -> list[Resource]:
-    """Returns what the name or the pattern stands for. Groups and subscriptions need not exist to have settings."""
+    """Returns the resources that a name or pattern matches. Groups and subscriptions can have settings before they
+    exist."""
     if kind == "cluster" or (kind in ("group", "client-metrics") and not is_pattern(name)):
         return [Resource(_TYPES[kind], name)]
     return [Resource(_TYPES[kind], each) for each in match_names([name], names_in(client, kind), kind)]

@@ -101,7 +101,7 @@ def _run_list(options: argparse.Namespace) -> int:
 
 
 def _lag_text(row: Row) -> str:
-    """Returns the sum for a table, which has to say where it lacks something."""
+    """Returns the total lag for a table, marked if it is incomplete."""
     if row["lag_is_whole"]:
         return str(row["lag"])
     partitions = row["partitions"]
@@ -322,8 +322,8 @@ _CHANGE_COLUMNS = (
 def _change_offsets(
     client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
 ) -> int:
-    """Shows the offsets that `plan` makes of each group's present ones, asks, and sets them. --dry-run ends before the
-    question. `new_types` has the groups, each with the type that it gets if it does not exist yet."""
+    """Shows the offsets that `plan` derives from each group's current ones, asks for confirmation, and sets them.
+    --dry-run stops before asking. `new_types` maps each group to the type that it gets if it does not exist yet."""
     from client.any_group import set_positions
 
     types = {group: require_empty_group(client, group) or new_type for group, new_type in new_types.items()}
@@ -355,8 +355,9 @@ def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
 
 
 def _find_groups(client: Client, names: Sequence[str], *, with_others: bool = False) -> dict[str, Listing]:
-    """Returns the groups that names and patterns stand for; without any, all.
+    """Returns the groups that match names and patterns; all if there are none.
 
-    A group that reads no topics must be named in full, unless `with_others` says otherwise."""
+    A group that reads no topics must be named exactly, unless `with_others` is set.
+    """
     groups = {each.id: each for each in list_all_groups(client) if each.reads_topics or with_others or each.id in names}
     return {name: groups[name] for name in match_names(names, groups, "group")}

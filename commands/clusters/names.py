@@ -1,4 +1,4 @@
-"""Names in the cluster, for shells that complete a command line."""
+"""Fetches names from the cluster for shell completion."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from commands.clusters.arguments import bootstrap_of
 from commands.kafka.connection import client_properties
 
 _TIMEOUT_S: Final = 1.0
-"""Who presses a key does not wait longer for a cluster."""
+"""The longest acceptable delay after a key press."""
 
 
 def names_of(kind: str, options: argparse.Namespace) -> list[str]:
-    """Returns the names of all that is of a kind; none where the cluster does not tell at once, whatever the cause: the
-    command says it when it runs, and not while it is typed.
+    """Returns all names of a kind, or none if the cluster does not respond promptly. Errors are left for the command to
+    report when it runs.
 
-    The process ends without whoever still waits."""
+    The process exits without waiting for the background thread.
+    """
     found: list[str] = []
 
     def ask() -> None:
@@ -46,7 +47,7 @@ def _fetch_names(kind: str, options: argparse.Namespace) -> Collection[str]:
 
 
 def _client(options: argparse.Namespace) -> Client:
-    """Returns a client that tries nothing twice. Kafka's commands have not all of our options."""
+    """Returns a client that never retries. Kafka's tools lack some of our options."""
     config = getattr(options, "command_config", None)
     known = argparse.Namespace(bootstrap_server=getattr(options, "bootstrap_server", None), command_config=config)
     servers = bootstrap_of(known)

@@ -115,7 +115,7 @@ def _version_rows(registry: Registry, subject: str, options: argparse.Namespace)
             row = {"subject": subject, "version": found.version, "id": found.id, "type": found.schema_type}
             yield row if live is None else {**row, "deleted": found.version not in live}
     except RegistryRefusedError as error:
-        if error.status != 404:  # Else it was deleted a moment ago.
+        if error.status != 404:  # A 404 means that it has just been deleted.
             raise
 
 
@@ -208,7 +208,7 @@ def _check_compatibility(registry: Registry, options: argparse.Namespace, *, is_
             verdict = check(registry, options.subject, definition, options.version)
         return verdict.is_compatible, [] if verdict.is_compatible else reasons_of(verdict)
     try:
-        registry.parsed(definition, is_new=True)  # Registries differ about a subject without versions.
+        registry.parsed(definition, is_new=True)  # Registries disagree about a subject without versions.
     except UnusableSchemaError as error:
         raise ClientError(f"{options.file}: {error}") from None
     return True, []
@@ -243,7 +243,7 @@ def _delete(registry: Registry, name: str, options: argparse.Namespace) -> list[
     if options.permanent:
         live = live_versions(registry, name)
         if live and options.version in (None, *live):
-            delete(permanent=False)  # A registry takes a permanent deletion only after a soft one.
+            delete(permanent=False)  # A registry allows a permanent deletion only after a soft one.
     return delete(permanent=options.permanent)
 
 

@@ -239,7 +239,7 @@ def _run_delete(options: argparse.Namespace) -> int:
 
 
 def _record_count_text(client: Client, names: Sequence[str]) -> str:
-    """Returns how many records topics have. Compaction leaves fewer than their offsets tell."""
+    """Describes the number of records by their offsets. Compacted topics have fewer."""
     from client.offsets import EARLIEST, LATEST, leaders, list_offsets
 
     partitions = leaders(client, names)
@@ -301,11 +301,11 @@ def _run_trim(options: argparse.Namespace) -> int:
 
 
 class _Timestamp(int):
-    """Milliseconds since 1970, where a plain number is an offset."""
+    """Milliseconds since 1970, as opposed to a plain int, which is an offset."""
 
 
 def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
-    """Returns the offset or the time before which records go; None for all there are."""
+    """Returns the offset or timestamp before which records are deleted; None for all records."""
     text: str = options.before.strip()
     if text == END:
         return None
@@ -336,22 +336,22 @@ def _partitions_to_trim(
 def _new_start_offsets(
     client: Client, before: int | _Timestamp | None, ends: dict[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
-    """Returns where each partition shall begin."""
     from client.offsets import UNKNOWN, list_offsets
 
     if before is None:
         return ends
     if isinstance(before, _Timestamp):
         found = list_offsets(client, dict.fromkeys(ends, int(before)))
-        # Where no record is as late, all go.
+        # If no record is that recent, all are deleted.
         return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
     return {each: min(before, end) for each, end in ends.items()}
 
 
 def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = False) -> list[str]:
-    """Returns the topics that are meant; without any, all but Kafka's own.
+    """Returns the topics that match names and patterns; without any, all but the internal ones.
 
-    Raises Unknown for what is not there; with `if_exists` that is left out."""
+    Raises UnknownNameError for a missing topic, unless `if_exists` is set.
+    """
     known = topic_names(client)
     if if_exists:
         wanted = [name for name in wanted if name in known or is_pattern(name)]

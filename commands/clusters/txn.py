@@ -29,7 +29,7 @@ from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show, show_details
 
 IDLE: Final = "20m"
-"""Brokers let no transaction last longer than 15 minutes, unless they are told to."""
+"""Above the default transaction.max.timeout.ms of 15 minutes."""
 
 
 def add(parser: argparse.ArgumentParser) -> None:

@@ -1,4 +1,4 @@
-"""What `barnabas fsck --repair` would do, for all log directories of a node."""
+"""Plans `barnabas fsck --repair` for all log directories of a node."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def plan_node(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> Plan:
-    """Say how to mend what a check has found."""
+    """Returns the repair plan for the findings of a check."""
     if all(each.kind is FindingKind.NOTE for each in findings) and not foreign_folders(files, reports):
         return Plan([], [])
     directory = next((path for path in reports if files.is_dir(f"{path}/{DIRECTORY_NAME}")), None)
@@ -57,8 +57,8 @@ def plan_node(
 
 
 def _node_of(metadata: SalvagedMetadata, directory: str, identities: Mapping[str, MetaProperties]) -> int | None:
-    """Return whose directories these are: the broker that has registered them, or what the one with the metadata log
-    says, or another."""
+    """Returns the node that owns the directories: the broker that registered them, or else the node named in the
+    directory with the metadata log, or else in any other."""
     ids = {each.directory_id for each in identities.values()}
     brokers = metadata.image.cluster.brokers
     registered = [each.id for each in brokers.values() if not ids.isdisjoint(each.directories)]

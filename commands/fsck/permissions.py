@@ -1,7 +1,7 @@
-"""Whether the user whose log directory it is may read and write all that is in it.
+"""Checks that the owner of a log directory can read and write everything in it.
 
-Whoever once started the node as another user, often as root, has left files that the right one cannot open. A repair by
-root does the same, and so it looks here at its end, too.
+Starting the node as another user, often root, leaves files that the owner cannot open. A repair by root does the same,
+so it also ends with this check.
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ from storage.checkpoints import CLEAN_SHUTDOWN, LOCK, META_PROPERTIES
 from storage.directory_names import parse_name
 
 _KNOWN: Final = frozenset({*CHECKPOINTS, META_PROPERTIES, CLEAN_SHUTDOWN, LOCK, BOOTSTRAP_CHECKPOINT})
-"""Whatever else lies beside the logs is somebody's own."""
+"""Any other file beside the logs is not the node's."""
 
 
 class PermissionProblem(NamedTuple):
     path: str
     problem: str
     is_owned: bool
-    """Whether the right user owns it, who then may set its mode."""
+    """Whether the directory's owner owns it, and so can change its mode."""
     mode: int
-    """What it would have to be."""
+    """The required mode."""
 
 
 def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
-    """Yield what the owner of a log directory may not read and write in it. Root may do all."""
+    """Yields the files that the directory's owner cannot read and write. Root can access everything."""
     owner = os.stat(directory)
     if owner.st_uid == 0:
         return
@@ -73,8 +73,8 @@ def findings_in(directory: str) -> Iterator[Finding]:
 
 
 def repair_permissions(directory: str) -> int:
-    """Give what is in a log directory to its owner, and return how much was wrong. Raises PermissionError where only
-    root may do that."""
+    """Fixes the owner and mode of the files in a log directory, and returns how many were wrong. Raises PermissionError
+    if that requires root."""
     owner = os.stat(directory)
     count = 0
     for each in find_permission_problems(directory):

@@ -1,6 +1,6 @@
 """Kafka's command line tools under Kafka's names, with the options that compose files, health checks and scripts use.
 
-`barnabas kafka-topics ...` is what `kafka-topics.sh ...` is with Apache Kafka: the same options, output and exit codes
-as far as scripts can see, at a fraction of the cost, since no JVM starts. They are thin callers of `client`. An
-option of Kafka's that is not served is refused by name. Start at `main`.
+`barnabas kafka-topics ...` corresponds to `kafka-topics.sh ...`: scripts see the same options, output and exit codes,
+without the cost of a JVM. The tools are thin callers of `client`. Unsupported options are rejected by name. Start
+reading at `main`.
 """

@@ -1,6 +1,7 @@
-"""`kafka-broker-api-versions`: which APIs, and versions of them, each broker serves.
+"""`kafka-broker-api-versions`: the APIs and versions that each broker supports.
 
-It is often a health check, as it fails at once where nobody answers. Counterpart: BrokerApiVersionsCommand.
+It is often used as a health check, because it fails at once if no broker responds. Counterpart:
+BrokerApiVersionsCommand.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ OPTIONS: Final = Options(
 SETTINGS: Final = Settings(request_timeout_s=5.0)
 PAUSE_S: Final = 0.05
 _GONE: Final = {4: "LeaderAndIsr", 5: "StopReplica", 6: "UpdateMetadata", 7: "ControlledShutdown"}
-"""APIs that older clusters have, and nobody speaks any more."""
+"""Removed APIs, which older clusters still list."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -42,9 +43,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _brokers(client: Client, servers: str) -> list[Node]:
-    """Returns the brokers.
-
-    It waits for a cluster that is there and has no brokers yet, but not for one that does not answer."""
+    """Returns the brokers. Waits for a cluster that responds without brokers, but not for an unreachable one."""
     until = time.monotonic() + SETTINGS.api_timeout_s
     while True:
         try:

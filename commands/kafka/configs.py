@@ -70,7 +70,7 @@ OPTIONS: Final = Options(
 class EntityKind(NamedTuple):
     resource_type: int
     source: int | None
-    """The source of a value that was set for this very entity."""
+    """The config source of a value that was set for this specific entity."""
 
 
 TOPICS, BROKERS, LOGGERS, CLIENT_METRICS, GROUPS = "topics", "brokers", "broker-loggers", "client-metrics", "groups"
@@ -82,7 +82,7 @@ _KINDS: Final = {
     GROUPS: EntityKind(32, 8),
 }
 SCRAM: Final = "SCRAM-"
-"""Begins the keys that are passwords of users."""
+"""The prefix of the keys that are user passwords."""
 _WITH_QUOTAS: Final = (USERS, CLIENTS, IPS)
 _FLAGS: Final = {
     "topic": TOPICS,
@@ -146,8 +146,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _entities(options: ParsedOptions) -> tuple[list[str], list[str]]:
-    """Returns the kinds of entities that the command is about, and their names. Fewer names than kinds stand for all
-    there are."""
+    """Returns the entity kinds and names of the command line. A kind without a name means all its entities."""
     flags = [flag for flag in (*_FLAGS, *_DEFAULT_FLAGS) if options.has(flag)]
     kinds = options.values("entity-type")
     if flags and (kinds or options.has("entity-name") or options.has("entity-default")):
@@ -202,7 +201,7 @@ def _names(client: Client, kind: str) -> Iterable[str]:
 def _is_there(client: Client, kind: str, name: str) -> bool:
     if name == DEFAULT or name in _names(client, kind):
         return True
-    # These may have settings before there is one of the name.
+    # These can have settings before they exist.
     return kind in (GROUPS, CLIENT_METRICS) and bool(_entries(client, kind, name, is_all=False))
 
 
@@ -225,7 +224,7 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
     deleted = [key for text in options.values("delete-config") for key in listed_keys(text)]
     kind, name = kinds[0], names[0]
     if kinds == [USERS] and any(key.startswith(SCRAM) for key in (*added, *deleted)):
-        from commands.kafka import scram_users  # hashes passwords, which other settings do without
+        from commands.kafka import scram_users  # imports password hashing, which other settings do not need
 
         scram_users.alter(client, name, added, deleted)
     elif kind in _WITH_QUOTAS:
@@ -239,12 +238,12 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
 
 
 def listed_keys(text: str) -> list[str]:
-    """Reads `a,b`. No key holds what else people put between them."""
+    """Parses `a,b`. Other separators are errors, since no key contains them."""
     return [key for key in re.split(r"[,;\s]+", text) if key]
 
 
 def listed_settings(text: str) -> dict[str, str]:
-    """Reads `a=1,b=[2,3]`. As in Kafka, a comma behind the last means nothing."""
+    """Parses `a=1,b=[2,3]`. As in Kafka, a trailing comma is ignored."""
     if not text:
         return {}
     pairs = [re.split(rf"\s*=\s*{_OUTSIDE}", pair) for pair in re.split(f",{_OUTSIDE}", text.rstrip(", "))]

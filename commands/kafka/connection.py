@@ -1,4 +1,4 @@
-"""From the options that every command has to a client."""
+"""Builds a client from the options that every command has."""
 
 from __future__ import annotations
 
@@ -28,8 +28,9 @@ def open_client(
 ) -> Client:
     """Returns a client for the addresses.
 
-    `config` is the path of a file of properties, and `pairs` are more of them, as KEY=VALUE. `settings` hold where
-    these say nothing."""
+    `config` is the path of a properties file, and `pairs` are further KEY=VALUE properties. `settings` are the
+    defaults.
+    """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)
     settings = settings_of(properties, settings or Settings())
@@ -43,9 +44,10 @@ def key_values(texts: Sequence[str]) -> dict[str, str]:
 
 
 def client_properties(*files: str, servers: str | None = None, of_controllers: bool = False) -> dict[str, str]:
-    """Returns the properties of a client. A file overrides those before it, and all override KAFKA_OPTS.
+    """Returns the properties of a client. Later files override earlier ones, and all override KAFKA_OPTS.
 
-    A node's own file does as well. Then `servers` tell which of its listeners is meant."""
+    A node's server.properties is accepted too; `servers` then selects its listener.
+    """
     from config.java_options import java_options
 
     properties = java_options(os.environ)
@@ -60,11 +62,11 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 
 
 def node_file(file: str) -> NodeFile | None:
-    """Returns the file as that of a node; None if it is a client's, and says how clients connect."""
+    """Returns the file as a node's configuration; None if it has client connection settings."""
     properties = read_properties(file)
     if "process.roles" not in properties or "security.protocol" in properties:
         return None
-    from admin.node_file import NodeFile  # Few commands have to know what a node is.
+    from admin.node_file import NodeFile  # Few commands need the node's configuration keys.
 
     return NodeFile(file)
 

@@ -94,7 +94,7 @@ def _members(group: Group, is_verbose: bool) -> list[str]:
         columns += [Column("TARGET-EPOCH", 15), Column("TARGET-ASSIGNMENT", 20)]
         columns += [Column("UPGRADED")] if has_both else []
     else:
-        columns.append(Column(""))  # Kafka's lines end in a blank.
+        columns.append(Column(""))  # Kafka's lines end with a space.
     rows: list[tuple[object, ...]] = []
     for member in group.members:
         details: tuple[object, ...] = ("",)

@@ -1,7 +1,7 @@
-"""`kafka-consumer-groups`: list, describe and delete groups, and change their offsets.
+"""`kafka-consumer-groups`: lists, describes and deletes groups, and changes their offsets.
 
-As Kafka's tool does, it ends with 0 when the cluster has refused something, and prints a line that begins with
-"Error:"; a command line that cannot be used ends with 1. Counterpart: ConsumerGroupCommand.
+Like Kafka's tool, it prints a line that begins with "Error:" and exits with 0 if the cluster rejects a request. A usage
+error exits with 1. Counterpart: ConsumerGroupCommand.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""`cub`: wait until Kafka is there, as scripts around Confluent's images do. Counterpart: confluent-docker-utils."""
+"""`cub`: waits until Kafka is ready, for scripts written for Confluent's images. Counterpart:
+confluent-docker-utils."""
 
 from __future__ import annotations
 
@@ -84,7 +85,7 @@ def _kafka_ready(options: argparse.Namespace) -> int:
 
 
 def _zk_ready(options: argparse.Namespace) -> int:
-    """Waits for ZooKeeper. Whoever has none is told what to wait for instead."""
+    """Waits for ZooKeeper. If there is none, the error names the command to use instead."""
     until = time.monotonic() + options.timeout
     (address, *_) = parse_addresses(options.connect_string.partition("/")[0])
     while True:

@@ -1,4 +1,4 @@
-"""`kafka-get-offsets`: where partitions begin, end, or were at a time. Counterpart: GetOffsetShell."""
+"""`kafka-get-offsets`: the start offsets, end offsets or offsets by time of partitions. Counterpart: GetOffsetShell."""
 
 from __future__ import annotations
 

@@ -121,7 +121,7 @@ class GroupTool(NamedTuple):
         return action
 
     def run(self, options: ParsedOptions, act: Callable[[Client, str, ParsedOptions], None]) -> int:
-        """Checks the command line, and has `act` do its action."""
+        """Validates the command line, and calls `act` with its action."""
         action, timeout_ms = self.checked_action(options), options.number("timeout")
         settings = Settings(api_timeout_s=TIMEOUT_S if timeout_ms is None else timeout_ms / 1000)
         with open_client(options.needed("bootstrap-server"), options.value("command-config"), settings) as client:
@@ -156,8 +156,8 @@ class GroupTool(NamedTuple):
             raise ClientError(exception(error.code, str(error))) from error
 
     def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
-        """Returns the deleted groups. `separator` is between their names in the report. The tools of the newer types
-        spare all other groups."""
+        """Returns the deleted groups. `separator` joins their names in the report. The share and streams tools skip
+        groups of other types."""
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}
         for group in (each for each in groups if each in own):
@@ -181,7 +181,7 @@ class GroupTool(NamedTuple):
 
 
 def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> list[str]:
-    """Returns the names that a list holds, however they are written."""
+    """Returns the known names in a list, ignoring case."""
     if text is None:
         return []
     by_name = {name.lower(): name for name in known}

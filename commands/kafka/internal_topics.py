@@ -1,6 +1,7 @@
 """The repartition and changelog topics that `kafka-streams-groups` deletes.
 
-A topology can call any topic internal. So a topic is deleted only if it also has a name as Kafka Streams makes them.
+A topology can declare any topic internal. So a topic is deleted only if its name also follows the pattern of Kafka
+Streams.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Errors in the words in which Kafka's tools print them, for scripts that look for the exception or its sentence."""
+"""Formats errors as Kafka's tools do, for scripts that match the exception or its message."""
 
 from __future__ import annotations
 

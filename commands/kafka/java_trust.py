@@ -1,9 +1,9 @@
-"""Has librdkafka trust the certificates that clients in Java trust, and our own client as well.
+"""Makes librdkafka trust the same certificates as Java clients and our own client.
 
-By itself it wants a certificate that has signed itself at the end of each chain; so a trust store that has the broker's
-own certificate, or that of an authority below another one, does not do. And it compares host names as OpenSSL does.
-The library can ask somebody about each certificate, and confluent-kafka has no way to say whom. So that is said by a
-plugin, which is in our compiled helper. Without the helper everything stays as the library has it.
+By default it requires each chain to end in a self-signed certificate, so a trust store with the broker's own
+certificate or an intermediate CA does not work. It also matches host names by OpenSSL's rules. librdkafka supports a
+verification callback, but confluent-kafka cannot set one, so a plugin in our C extension does. Without the extension,
+librdkafka's defaults apply.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from client.credentials.host_names import bare_host, is_for_host
 from protocol.records.native import native as _native
 
 _UNTRUSTED_CHAIN_CODES: Final = frozenset({2, 18, 19, 20, 21})
-"""OpenSSL's codes for a chain that does not end with one that is trusted and has signed itself."""
+"""OpenSSL's error codes for a chain that does not end in a trusted, self-signed certificate."""
 _NO_ISSUER: Final = 20
 _OTHER_HOST: Final = 62
 
@@ -30,11 +30,11 @@ _Verify = ctypes.CFUNCTYPE(
 )
 _OnConfiguration = ctypes.CFUNCTYPE(c_int, c_void_p)
 _kept: Final[list[object]] = []
-"""Functions that the library may call at any time."""
+"""Keeps the callbacks alive, since librdkafka may call them at any time."""
 
 
 def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:
-    """Returns settings for the next client that is made with `library`, which is to trust these certificates."""
+    """Returns the settings that make the next client of `library` trust these certificates."""
     path = getattr(_native, "__file__", None)
     if path is None or not hasattr(helper := ctypes.CDLL(path), "conf_init"):
         return {}
@@ -53,10 +53,10 @@ def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str
 
 
 def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
-    """Returns the function that OpenSSL asks: of what it finds wrong with a chain, and then of each certificate, from
-    that of the authority to that of the broker. It has seen by then that each is signed by the one before."""
+    """Returns the verification callback. OpenSSL calls it for each error in a chain, and then for each certificate from
+    the CA down to the broker's, having verified that each is signed by the previous one."""
     unknown: set[int] = set()
-    """Threads that look at a chain in which nobody who is trusted has come yet."""
+    """The threads that are verifying a chain and have not yet seen a trusted certificate."""
 
     def verify(_client: int, node: bytes, _id: int, problem: Any, depth: int, start: int, size: int, *_: object) -> int:
         certificate, thread = ctypes.string_at(start, size), threading.get_native_id()

@@ -1,8 +1,8 @@
-"""Properties of Kafka's producers and consumers as settings of librdkafka.
+"""Translates the properties of Kafka's Java producer and consumer into librdkafka settings.
 
-Java's clients take numbers that the library refuses, such as 2147483647 milliseconds for "never", and -1 bytes for "as
-the system has it". Each becomes the nearest that the library takes. Numbers that Java refuses are refused. Counterpart:
-ProducerConfig, ConsumerConfig.
+Java accepts numbers that librdkafka rejects, such as 2147483647 ms for "never" and -1 bytes for the system default.
+Each is clamped to librdkafka's range. Numbers that Java rejects are rejected. Counterpart: ProducerConfig,
+ConsumerConfig.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ ANY: Final = -(2**63)
 
 class _Number(NamedTuple):
     least: int
-    """Java's clients refuse less."""
+    """The minimum in Java."""
     most: int
     lowest: int
-    """The library refuses less, or takes it for something else."""
+    """The minimum in librdkafka, which rejects or reinterprets lower values."""
     highest: int
     name: str | None = None
-    """What the library calls it, where that is another name."""
+    """Its name in librdkafka, if that differs."""
     unit: int = 1
 
 
 _COMMON: Final = {
-    "connections.max.idle.ms": _Number(ANY, LONG_MAX, 0, INT_MAX),  # 0 is never here, and -1 there.
+    "connections.max.idle.ms": _Number(ANY, LONG_MAX, 0, INT_MAX),  # "Never" is 0 in librdkafka and -1 in Java.
     "metadata.max.age.ms": _Number(0, LONG_MAX, 1, 86_400_000),
     "receive.buffer.bytes": _Number(-1, INT_MAX, 0, 100_000_000, "socket.receive.buffer.bytes"),
     "reconnect.backoff.max.ms": _Number(0, LONG_MAX, 0, 3_600_000),
@@ -48,7 +48,7 @@ _NUMBERS: Final = {
         **_COMMON,
         "batch.size": _Number(0, INT_MAX, 1, INT_MAX),
         "buffer.memory": _Number(0, LONG_MAX, 1, INT_MAX, "queue.buffering.max.kbytes", 1024),
-        "delivery.timeout.ms": _Number(0, INT_MAX, 1, INT_MAX),  # 0 is for ever here.
+        "delivery.timeout.ms": _Number(0, INT_MAX, 1, INT_MAX),  # 0 means forever in librdkafka.
         "linger.ms": _Number(0, LONG_MAX, 0, 900_000),
         "max.in.flight.requests.per.connection": _Number(1, INT_MAX, 1, 1_000_000),
         "max.request.size": _Number(0, INT_MAX, 1000, 1_000_000_000, "message.max.bytes"),
@@ -56,7 +56,7 @@ _NUMBERS: Final = {
     },
     "consumer": {
         **_COMMON,
-        "auto.commit.interval.ms": _Number(0, INT_MAX, 1, 86_400_000),  # 0 is never here.
+        "auto.commit.interval.ms": _Number(0, INT_MAX, 1, 86_400_000),  # 0 means never in librdkafka.
         "fetch.max.bytes": _Number(0, INT_MAX, 1000, INT_MAX - 512),
         "fetch.max.wait.ms": _Number(0, INT_MAX, 0, 300_000, "fetch.wait.max.ms"),
         "fetch.min.bytes": _Number(0, INT_MAX, 1, 100_000_000),
@@ -73,7 +73,7 @@ _WORDS: Final = {
         "isolation.level",
     ),
 }
-"""Texts whose case means nothing."""
+"""Properties with case-insensitive values."""
 _NAMES: Final = {
     "producer": ("bootstrap.servers", "client.dns.lookup", "client.id", "client.rack"),
     "consumer": (
@@ -93,14 +93,14 @@ _REFUSED: Final = {
     **dict.fromkeys(_CLASSES, "no class of Java is loaded here"),
     "transactional.id": "records are written without transactions",
 }
-"""Whoever sets these would miss what they do to records."""
+"""These affect records, so ignoring them would surprise the user."""
 _WITHOUT_EFFECT: Final = (
     *("auto.include.jmx.reporter", "bootstrap.resolve.timeout.ms", "buffer.memory.", "default.api.timeout.ms"),
     *("enable.metrics.push", "exclude.internal.topics", "internal.", "key.deserializer", "key.serializer"),
     *("max.block.ms", "max.poll.records", "metadata.", "metric.reporters", "metrics.", "partitioner."),
     *("share.", "socket.connection.setup.timeout.max.ms", "transaction.", "value.deserializer", "value.serializer"),
 )
-"""The beginnings of properties that have no counterpart, and change nothing that a command prints or writes."""
+"""Prefixes of properties that have no counterpart and do not affect a command's output or records."""
 _OF_SECURITY: Final = ("ssl.", "sasl.", "security.", "java.", "org.apache.kafka.")
 _IDEMPOTENT_IN_FLIGHT: Final = 5
 _MESSAGE_BYTES: Final = 1_000_000
@@ -111,18 +111,18 @@ _BACKOFF_MAX_MS: Final = 1000
 
 
 def has_counterpart(kind: str, key: str) -> bool:
-    """Tells whether a property of a producer or a consumer counts here."""
+    """Whether a producer or consumer property has an effect here."""
     known = (*_NUMBERS[kind], *_WORDS[kind], *_NAMES[kind], *_OWN_WAYS[kind])
     return key in known or (key.startswith(_OF_SECURITY) and key not in _REFUSED)
 
 
 def is_of_java(kind: str, key: str) -> bool:
-    """Tells whether Java's clients know a property."""
+    """Whether Java's clients know a property."""
     return has_counterpart(kind, key) or key in _REFUSED or key.startswith(_WITHOUT_EFFECT)
 
 
 def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str | int]:
-    """Returns the settings for all but security. `kind` is producer or consumer. Raises ClientError."""
+    """Returns all settings except those of security. `kind` is producer or consumer. Raises ClientError."""
     numbers = {key: _number(key, properties[key], row) for key, row in _NUMBERS[kind].items() if key in properties}
     words = {key: properties[key].strip().lower() for key in _WORDS[kind] if key in properties}
     names = {key: properties[key] for key in _NAMES[kind] if key in properties}
@@ -138,8 +138,8 @@ def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str 
 def _of_producer(
     properties: Mapping[str, str], numbers: dict[str, int], words: Mapping[str, str]
 ) -> dict[str, str | int]:
-    """Returns the settings that come from more than one property, and has numbers fit each other."""
-    # Keys go to the partitions to which Java's producers send them.
+    """Returns the settings that depend on several properties, and makes related numbers consistent."""
+    # Partition keys as Java's producer does.
     ignores_keys = _is_true(properties, _IGNORES_KEYS) or bool(properties.get(_PARTITIONER, "").strip())
     settings: dict[str, str | int] = {"partitioner": "random" if ignores_keys else "murmur2_random"}
     if (
@@ -178,8 +178,8 @@ def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: 
 
 
 def _assignors(text: str) -> str:
-    """Returns the library's names of assignors. It does not mix those that move partitions step by step with others:
-    the members of a group that offers both agree on one of the others."""
+    """Returns librdkafka's names of the assignors. It cannot mix cooperative and eager assignors; a group whose members
+    offer both kinds picks an eager one."""
     known = {"RangeAssignor": "range", "RoundRobinAssignor": "roundrobin", "CooperativeStickyAssignor": ""}
     found = [known[name] for each in text.split(",") if (name := each.strip().rpartition(".")[2]) in known]
     if not found:

@@ -1,7 +1,7 @@
-"""The client library that produces and consumes, with the properties of Kafka's Java clients.
+"""Configures librdkafka (confluent-kafka) from the properties of Kafka's Java clients.
 
-It is an extra of the package, imported by whoever needs it. Java's names are translated, and Java's defaults hold where
-they would show: keys go to the same partitions, records of open transactions are read unless the user says otherwise.
+It is an optional dependency, imported on demand. Java's names are translated, and Java's defaults apply where users
+would notice: keys go to the same partitions, and the isolation level is read_uncommitted.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from commands.kafka.options import ParsedOptions
 
 TOLD_MAX: Final = 100
 _printed_warnings: Final[set[str]] = set()
-"""What `warn` has printed, for it is called again for every attempt."""
+"""The messages that `warn` has printed, since it is called again for every attempt."""
 
 _NOT_LET_IN: Final = re.compile(
     r"SASL authentication error: (?!Local: )|mechanism handshake failed: Broker: |certificate verify failed| alert "
 )
-"""What the library says of a login or a certificate that was refused. A node that goes away during either has the same
-codes."""
+"""librdkafka's texts for rejected credentials or certificates. The error codes do not suffice, because a disconnect
+during the handshake has the same ones."""
 
 
 def library() -> ModuleType:
@@ -59,7 +59,7 @@ def as_client_errors() -> Iterator[None]:
 
 
 def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
-    """Returns the properties of a producer or a consumer: those in files, and above them those on the command line."""
+    """Returns the producer or consumer properties. The command line overrides the files."""
     properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
     for name in pairs:
         properties |= key_values(options.values(name))
@@ -70,9 +70,10 @@ def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pa
 
 
 def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:
-    """Returns Java's properties in the words of the library. `kind` is producer or consumer.
+    """Translates Java's properties into librdkafka's. `kind` is producer or consumer.
 
-    What the library has to say goes to standard error."""
+    librdkafka's messages go to standard error.
+    """
     settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn, **library_settings(kind, properties)}
     if security_of(properties).protocol != PLAINTEXT:
         settings |= _security_settings(properties)
@@ -80,14 +81,14 @@ def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, 
 
 
 def _silent() -> logging.Logger:
-    """The library has its own way to say what it also tells by callbacks and exceptions."""
+    """Discards librdkafka's log, which repeats its callbacks and exceptions."""
     logger = logging.getLogger("librdkafka")
     logger.disabled = True
     return logger
 
 
 def _security_settings(properties: Mapping[str, str]) -> dict[str, Any]:
-    """Returns keys, certificates and what else there is of security. They have been found to be right."""
+    """Returns the keys, certificates and other security settings, from validated properties."""
     from client.credentials.contexts import IDENTIFICATION, checks_host
     from client.credentials.stores import key_entry, trusted_certificates
     from commands.kafka.java_trust import java_trust_settings
@@ -107,7 +108,7 @@ def _security_settings(properties: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _login(properties: Mapping[str, str]) -> dict[str, Any]:
-    """Returns who the client is, by SASL. What the properties say of it has been found to be right."""
+    """Returns the SASL settings, from validated properties."""
     from client.credentials.sasl_properties import SaslProperties
 
     mechanism, sasl = properties.get("sasl.mechanism", "GSSAPI").strip(), SaslProperties(properties, read_file)
@@ -128,18 +129,19 @@ def _login(properties: Mapping[str, str]) -> dict[str, Any]:
 
 
 def warn(error: object) -> None:
-    """Prints a problem that the library met while it goes on trying. It is a callback of the library."""
+    """librdkafka's error callback: prints a problem while the library keeps retrying."""
     text = text_of(error)
     if text.endswith("brokers are down"):
-        text += f"; `{command('doctor')}` finds the cause"  # The library keeps to itself that a port wants TLS, say.
+        # librdkafka does not report, for example, that a port expects TLS.
+        text += f"; `{command('doctor')}` finds the cause"
     if text not in _printed_warnings and len(_printed_warnings) < TOLD_MAX:
         _printed_warnings.add(text)
         print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
 
 
 def warn_of_wrong_address(properties: Mapping[str, str]) -> None:
-    """Tells at once that no broker can be reached where advertised.listeners has it: of a port that is silent the
-    library tells after ten seconds, and never why."""
+    """Warns at once if no broker is reachable at its advertised address. librdkafka reports a silent port only after
+    ten seconds, and without the cause."""
     try:
         settings = settings_of(properties, Settings(keeps_trying=True))
         with Client(parse_addresses(properties["bootstrap.servers"]), settings) as client:
@@ -147,13 +149,14 @@ def warn_of_wrong_address(properties: Mapping[str, str]) -> None:
     except WrongAddressError as error:
         warn(with_remedy(error))
     except ClientError:
-        pass  # The library finds that out as well, and goes on trying.
+        pass  # librdkafka notices this too, and keeps retrying.
 
 
 def is_refusal(error: Any) -> bool:
-    """Tells whether a node has refused the client for good: its login, a certificate, or a right that it lacks.
+    """Whether the error is a permanent authentication, certificate or authorization failure.
 
-    Java's consumers end there, and the library goes on asking."""
+    Java's consumers stop at these, while librdkafka keeps retrying.
+    """
     codes = library().KafkaError
     if error.code() in (codes.TOPIC_AUTHORIZATION_FAILED, codes.GROUP_AUTHORIZATION_FAILED):
         return True
@@ -164,13 +167,13 @@ def is_refusal(error: Any) -> bool:
 
 
 def text_of(error: Any) -> str:
-    """Returns what the library says, without the milliseconds at its end, which are others each time."""
+    """Returns librdkafka's error text without the trailing milliseconds, which vary."""
     text: str = error.str() if hasattr(error, "str") else str(error)
     return text.partition(" (after ")[0]
 
 
 def why_not_written(error: Any, message: Any) -> RefusedError:
-    """Returns why a record was not written. The library drops what the broker says of a single record."""
+    """Returns why a record was not written. librdkafka discards the broker's per-record error messages."""
     text: str = error.str()
     if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
         text = f"{text}; it has no key, and a compacted topic wants one"

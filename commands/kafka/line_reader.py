@@ -1,6 +1,6 @@
-"""Lines of standard input as records: headers, key and value, as bytes, whatever encoding they are in.
+"""Parses lines of standard input into headers, key and value, as bytes in any encoding.
 
-Counterpart: LineMessageReader. Java reads text, and makes question marks of what is no UTF-8; here it goes as it came.
+Counterpart: LineMessageReader. Java replaces invalid UTF-8 with question marks; here the bytes pass through unchanged.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from client.errors import ClientError
 from client.escaping import escape
 
 LINE_BYTES_MAX: Final = 1 << 27
-"""The longest line. No record can be as large by far, and without an end of line a whole disk would be read."""
+"""Far above any record size. Without a limit, input without line ends would be read entirely into memory."""
 
 NULL_MARKER: Final = "null.marker"
 """The property whose text stands for null in a field. Without it no field is null."""

@@ -1,7 +1,7 @@
-"""Options as Kafka's tools take them: `--topic x`, `--topic=x`, `-topic x`, flags, and words that nobody asked for.
+"""Parses options as Kafka's tools do: `--topic x`, `--topic=x`, `-topic x`, flags, and stray arguments.
 
-An option that wants a value takes the next word, whatever it looks like. Options that Kafka has and these commands have
-not are refused by name. Counterpart: joptsimple, CommandLineUtils, CommandDefaultOptions.
+An option that requires a value takes the next word, even one that looks like an option. Unsupported options of Kafka's
+are rejected by name. Counterpart: joptsimple, CommandLineUtils, CommandDefaultOptions.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from commands.examples import examples_text
 
 
 class UsageError(Exception):
-    """The command line cannot be used; the text says why."""
+    """The command line is invalid."""
 
 
 class ValueMode(Enum):
@@ -73,7 +73,7 @@ class ParsedOptions:
 
 class Options:
     def __init__(self, command: str, about: str, options: Iterable[Option], later: str = "") -> None:
-        """`later` has the names of options that Kafka's tool has besides, with blanks between."""
+        """`later` has the space-separated names of Kafka's options that are not supported."""
         self._command = command
         self._about = about
         self._options = {option.name: option for option in options}
@@ -81,9 +81,7 @@ class Options:
         self.later = tuple(sorted(later.split()))
 
     def parse(self, arguments: Sequence[str]) -> ParsedOptions | None:
-        """Returns the options of a command line.
-
-        It returns None where only the help or the version was wanted, which it has printed then."""
+        """Returns the options of a command line, or None after printing the help or the version."""
         if not arguments:
             raise self.usage(self._about)
         values: dict[str, list[str]] = {}
@@ -106,7 +104,7 @@ class Options:
         return ParsedOptions(values, order)
 
     def usage(self, problem: str) -> UsageError:
-        """Returns an error that tells the problem, and below it the options that there are."""
+        """Returns an error with the problem, followed by the list of options."""
         rows = self.rows()
         width = max(len(shown) for shown, _ in rows) + 2
         lines = [f"{shown:<{width}}{help_text}" for shown, help_text in rows]
@@ -115,7 +113,7 @@ class Options:
         return UsageError(f"{text}\n{examples_text(self._command)}".rstrip())
 
     def rows(self) -> list[tuple[str, str]]:
-        """Returns each option with its value, and what it is for."""
+        """Returns each option with its value placeholder and its help."""
         return [(_shown(option), option.help) for option in self._options.values()]
 
     def _option(self, name: str) -> Option:

@@ -35,7 +35,7 @@ DEFAULT: Final = ""
 
 
 def describe(client: Client, kinds: Sequence[str], names: Sequence[str]) -> None:
-    """Prints the quotas of entities that have these kinds. Where names are missing, any will do."""
+    """Prints the quotas of entities of these kinds. A missing name matches any."""
     if len(names) > len(kinds):
         raise UsageError("More entity names specified than entity types")
     wanted = {_KINDS[kind].type: None if name == DEFAULT else name for kind, name in zip(kinds, names, strict=False)}
@@ -73,5 +73,5 @@ def _number(key: str, text: str) -> float:
 
 
 def _hash(entity: Mapping[str, str | None]) -> int:
-    """Returns what ClientQuotaEntity.hashCode does."""
+    """Mirrors ClientQuotaEntity.hashCode."""
     return 31 + sum(java_string_hash(kind) ^ java_string_hash(name or "") for kind, name in entity.items())

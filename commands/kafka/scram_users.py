@@ -16,7 +16,7 @@ _PASSWORD: Final = re.compile(r"(?:iterations=(-?[0-9]+),)?password=(.*)", re.DO
 
 
 def describe(client: Client, names: Sequence[str]) -> None:
-    """Prints how users can log in, those of the names or all."""
+    """Prints the SCRAM credentials of the named users, or of all."""
     for user, mechanisms in describe_passwords(client, names).items():
         told = ", ".join(f"{mechanism}=iterations={iterations}" for mechanism, iterations in mechanisms.items())
         print(f"SCRAM credential configs for user-principal '{escape(user)}' are {told}")
@@ -34,7 +34,7 @@ def alter(client: Client, user: str, added: Mapping[str, str], deleted: Sequence
 
 
 def _password(mechanism: str, text: str) -> NewPassword:
-    """Errors do not repeat the text."""
+    """Errors never quote the text, which contains a password."""
     match = _PASSWORD.fullmatch(text)
     if match is None:
         raise UsageError(f"Invalid credential property {mechanism}: it must be [password=...]")

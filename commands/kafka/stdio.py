@@ -1,4 +1,4 @@
-"""Standard input and output, whatever is behind them: a terminal, a pipe, nothing at all."""
+"""Sets up the standard streams, which may be a terminal, a pipe, or closed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ import sys
 def prepare() -> None:
     """Prepares the standard streams.
 
-    Those that the caller has closed are empty. Text goes out as Java prints it, whatever the locale."""
+    Closed ones behave as empty. Text is encoded as Java prints it, regardless of the locale.
+    """
     if sys.stdin is None:
         sys.stdin = open(os.devnull)  # noqa: SIM115
     if sys.stdout is None:
@@ -21,6 +22,5 @@ def prepare() -> None:
 
 
 def give_up_output() -> None:
-    """Throws output away from now on, because its reader has gone (`| head`). It keeps the interpreter from complaining
-    at exit."""
+    """Discards further output after a broken pipe (`| head`), so that the interpreter does not complain at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -1,6 +1,6 @@
-"""Standard input that a signal ends, as the end of a file does: each line that was read by then still comes.
+"""Standard input that a signal ends like an end of file: lines that were already read are still delivered.
 
-A signal never interrupts the program between reading a line and using it. It only wakes whoever waits for input.
+A signal never interrupts the program between reading a line and using it. It only wakes a blocked read.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ CHUNK_BYTES: Final = 1 << 16
 
 
 class StoppableInput:
-    """Takes SIGINT and SIGTERM over for the process, once: a second one ends it at once."""
+    """Handles the first SIGINT or SIGTERM of the process. A second one terminates it immediately."""
 
     def __init__(self, descriptor: int) -> None:
         self.signal: int | None = None
-        """The one that has ended the input."""
+        """The signal that ended the input."""
         self.count = 0
-        """So many bytes have been read."""
+        """The number of bytes read."""
         self.descriptor = descriptor
         self._read = bytearray()
         self._is_at_end = False
@@ -32,33 +32,33 @@ class StoppableInput:
                 signal.signal(number, self._on_signal)
 
     def readline(self, size: int, /) -> bytes:
-        """The next line with its end; at most `size` bytes of it. Nothing where no further one comes."""
+        """Returns the next line with its terminator, at most `size` bytes; empty at the end of the input."""
         return self.until(b"\n", size)
 
     def until(self, end: bytes, size: int, /) -> bytes:
-        """The bytes to the next `end`, with it; at most `size` of them. The last ones may have none."""
-        searched = 0  # So many bytes hold no `end`, nor its beginning.
+        """Returns the bytes through the next `end`, at most `size`. The last piece may lack `end`."""
+        searched = 0  # This many bytes contain neither `end` nor its start.
         while (found := self._read.find(end, searched)) < 0 and len(self._read) < size:
             searched = max(0, len(self._read) - len(end) + 1)
             if not self._is_more():
-                # What a signal has cut off is no record.
+                # A piece that a signal has cut off is not a record.
                 return self._take(len(self._read)) if self._is_at_end else b""
         return self._take(size if found < 0 else min(size, found + len(end)))
 
     def exactly(self, size: int, /) -> bytes:
-        """So many bytes, or those that are left."""
+        """Returns the requested number of bytes, or the rest of the input."""
         while len(self._read) < size and self._is_more():
             pass
         return self._take(min(size, len(self._read)))
 
     def skip(self, mark: bytes) -> bool:
-        """Leaves a text out that the input goes on with, and tells whether it does."""
+        """Skips `mark` if the input continues with it, and returns whether it did."""
         while len(self._read) < len(mark) and mark.startswith(self._read) and self._is_more():
             pass
         return self._read.startswith(mark) and bool(self._take(len(mark)))
 
     def _is_more(self) -> bool:
-        """Reads on, and tells whether anything came."""
+        """Reads more input, and returns whether there was any."""
         if self._is_at_end:
             return False
         select.select([self.descriptor, self._woken], [], [])

@@ -130,7 +130,7 @@ def _members(group: Group, is_verbose: bool) -> list[str]:
     assert group.topology is not None
     columns, rows = [Column("MEMBER", 15)], []
     if is_verbose:
-        # Kafka's table has no blank between the epoch of the topology and the member.
+        # Kafka's table has no space between the topology epoch and the member.
         epochs = Column("TARGET-ASSIGNMENT-EPOCH", 25), Column("TOPOLOGY-EPOCH", 14)
         columns = [*epochs, *columns, Column("MEMBER-PROTOCOL", 15), Column("MEMBER-EPOCH", 15)]
     for each in group.members:

@@ -1,4 +1,4 @@
-"""For the tools of Kafka that have commands of their own (`kafka-cluster cluster-id`). Counterpart: argparse4j."""
+"""The parser of Kafka's tools that have subcommands (`kafka-cluster cluster-id`). Counterpart: argparse4j."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from commands.kafka.connection import open_client
 
 
 class Parser(CommandParser):
-    """A parser that ends the process with 1 where the command line cannot be used, as Kafka's tools do."""
+    """Exits with 1 on a usage error, as Kafka's tools do."""
 
     def error(self, message: str) -> NoReturn:
         self.print_usage(sys.stderr)
@@ -20,7 +20,7 @@ class Parser(CommandParser):
 
 
 def add_connection(parser: argparse.ArgumentParser, *, has_short: bool = False) -> None:
-    """Adds the options that say where the cluster is: by its brokers or by its controllers."""
+    """Adds --bootstrap-server and --bootstrap-controller."""
     where = parser.add_mutually_exclusive_group(required=True)
     server, controller = (("-b",), ("-C",)) if has_short else ((), ())
     where.add_argument("--bootstrap-server", *server, metavar="HOST:PORT,...", help="brokers")

@@ -1,4 +1,4 @@
-"""Tables as Kafka's tools print them: columns with least widths, as wide as what stands in them, the last one free."""
+"""Tables as Kafka's tools print them: columns have a minimum width and grow with their contents."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ MISSING: Final = "-"
 class Column(NamedTuple):
     head: str
     width: int = 0
-    """The least width of a column; 0 for a last column without blanks behind it."""
+    """The minimum width; 0 for a last column without padding."""
     grows: bool = True
 
 
 def lines(columns: Sequence[Column], rows: Iterable[Sequence[object]]) -> list[str]:
-    """Returns the lines of a table, its head first. None is shown as MISSING."""
+    """Returns the lines of a table, starting with its header. None is shown as MISSING."""
     cells = [[MISSING if cell is None else escape(str(cell)) for cell in row] for row in rows]
     widths = [
         max([column.width, *(len(row[number]) for row in cells)]) if column.width and column.grows else column.width

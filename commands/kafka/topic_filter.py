@@ -1,4 +1,4 @@
-"""Which topics and partitions are meant by what users write. Counterparts: IncludeList, TopicPartitionFilter."""
+"""Parses topic and partition filters. Counterparts: IncludeList, TopicPartitionFilter."""
 
 from __future__ import annotations
 

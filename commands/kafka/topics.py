@@ -224,7 +224,7 @@ _ACTIONS: Final[dict[str, Callable[[Client, ParsedOptions], None]]] = {
 def _chosen(
     options: ParsedOptions, alive: frozenset[int]
 ) -> Callable[[Partition, int, Reassignment | None], bool] | None:
-    """Returns the rule by which partitions are shown, if not all are: those of any report that was asked for."""
+    """Returns the filter for partitions, if there is one: a partition must belong to one of the requested reports."""
     reports = [name for name in _REPORTS if options.has(name)]
     if not reports:
         return None
@@ -281,7 +281,7 @@ def _replication_factor(partition: Partition, move: Reassignment | None) -> int:
 
 
 def _existing(client: Client, options: ParsedOptions) -> list[str]:
-    """Returns the topics that are meant. It is an error if a name was given and there is none."""
+    """Returns the matching topics. It is an error if a name was given and none matches."""
     names = _wanted(client, options)
     topic = options.value("topic")
     if topic and not names and not options.has("if-exists"):

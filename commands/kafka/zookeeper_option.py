@@ -1,4 +1,4 @@
-"""`--zookeeper HOST:PORT` of Kafka's tools before 3.0. The commands find the brokers there, and ask these."""
+"""`--zookeeper HOST:PORT` of Kafka's tools before 3.0. The brokers are looked up there, and then used directly."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The commands of `barnabas`, a file each: `add` describes its command line, `run` does it and returns the exit code.
+"""The commands about a node, one module each: `add` defines its arguments, and `run` returns its exit code.
 
-Every call of `barnabas` imports all of them, for the parser. So a command imports what it needs when it runs.
+The top-level parser imports all of them, so each imports its dependencies only when it runs.
 """
 
 from __future__ import annotations
@@ -9,4 +9,4 @@ import argparse
 from typing import TypeAlias
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
-"""What add_subparsers() returns: its type has no public name."""
+"""The return type of add_subparsers(), which has no public name."""

@@ -1,1 +1,1 @@
-"""Records on their way between a cluster and files or pipes: forms of text, and the client library that moves them."""
+"""Moves records between a cluster and files or pipes: text formats, and the producers and consumers."""

@@ -1,4 +1,4 @@
-"""Reading from chosen places to others: partition by partition, until each has come to its end."""
+"""Reads each partition from a start offset until it reaches its bound."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from commands.records.selection import Selection
 from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0
-"""So often a reader without a group looks for partitions that were not there when it began."""
+"""How often a consumer without a group checks for new partitions."""
 
 
 class Bounds(NamedTuple):
     """Where reading ends."""
 
     offsets: Mapping[TopicPartition, int] = {}
-    """Before these."""
+    """The exclusive end offsets."""
     time_ms: int | None = None
-    """Before the first record from this time on, or at the end of the log once it is so late."""
+    """Stop before the first record with this timestamp or later, or at the log's end once this time has passed."""
     is_end_enough: bool = False
-    """Whether a partition is done where it has no more records, whatever its offset."""
+    """Whether a partition is done at the end of its log, regardless of the offset."""
 
     @property
     def are_there(self) -> bool:
@@ -39,7 +39,7 @@ class Bounds(NamedTuple):
 
 
 def bounds_of(client: Client, partitions: Collection[TopicPartition], until: OffsetSpec | None, now_ms: int) -> Bounds:
-    """Returns the bounds that a place stands for."""
+    """Returns the bounds of an offset spec."""
     if until is None:
         return Bounds()
     if until.kind is OffsetSpecKind.TIME and until.value > now_ms:
@@ -60,7 +60,7 @@ class BoundedReadLoop(ReadLoop):
         maximum: int | None = None,
         client: Client | None = None,
     ) -> None:
-        """Without `starts` the partitions are those that the group assigns. With them `client` reads."""
+        """Without `starts`, the group assigns the partitions. With `starts`, `client` reads them directly."""
         assert (starts is None) is (client is None)
         settings = {**settings, "enable.partition.eof": bounds.are_there, "topic.blacklist": selection.passed_over}
         super().__init__(settings, maximum, client=client)
@@ -69,13 +69,13 @@ class BoundedReadLoop(ReadLoop):
         self._print_records = print_records
         self._done: set[TopicPartition] = set()
         self._at_end: set[TopicPartition] = set()
-        """Partitions that had no more records when they were last heard of."""
+        """The partitions that were at their end in the last fetch."""
         self._assigned: set[TopicPartition] | None = None
-        """None where it has to be asked for."""
+        """None if it must be queried."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
         self._has_group = starts is None
         self.is_partial = False
-        """Whether some of what was asked for could not be read."""
+        """Whether some requested records could not be read."""
         with as_client_errors():
             if starts is None:
                 self._consumer.subscribe(selection.subscription, on_assign=self._forget, on_revoke=self._forget)
@@ -126,7 +126,7 @@ class BoundedReadLoop(ReadLoop):
             self.is_partial = True
             self._leave(where)
             if self._assigned is not None:
-                self._assigned.discard(where)  # If it is made anew, it is found as a new one.
+                self._assigned.discard(where)  # If it is recreated, it is discovered as a new partition.
             return False
         if code == self._library.KafkaError._BAD_MSG:
             warn(f"{where}: {text_of(message.error())}. Later records there are not read")
@@ -149,7 +149,7 @@ class BoundedReadLoop(ReadLoop):
         return bisect_left(records.offsets(), limit)
 
     def _leave(self, where: TopicPartition) -> None:
-        """Reads no more of a partition."""
+        """Stops reading a partition."""
         self._done.add(where)
         with suppress(self._library.KafkaException):
             self._consumer.pause([self._library.TopicPartition(*where)])
@@ -162,7 +162,7 @@ class BoundedReadLoop(ReadLoop):
         self._assigned = None
 
     def _discover_partitions(self) -> None:
-        """Reads partitions from their start that have come since."""
+        """Starts reading newly created partitions from their beginning."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
         with suppress(ClientError):
             everything = self._consumer.partitions()

@@ -1,4 +1,4 @@
-"""Shows keys and values with a schema's id as JSON. Others stay as they are, and cost a look at their first byte."""
+"""Decodes keys and values that have a schema id into JSON. Others pass through after a check of their first byte."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WARNINGS_MAX: Final = 10
 
 class RecordDecoder:
     def __init__(self, options: argparse.Namespace) -> None:
-        """Raises ClientError if `--decode` asks for it and no registry is known."""
+        """Raises ClientError if `--decode` is given and no registry is known."""
         self._options = options
         self._warned: set[str] = set()
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None

@@ -1,4 +1,4 @@
-"""Counts where records went, and tells of those that were not written."""
+"""Counts the written and the failed records of `produce`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ COLUMNS: Final = (
 
 
 class DeliveryReport:
-    """What became of records, by partition."""
+    """The delivery results, by partition."""
 
     def __init__(self) -> None:
         self.failed = 0
@@ -30,14 +30,14 @@ class DeliveryReport:
         self._written: dict[TopicPartition, tuple[int, int | None, int | None]] = {}
 
     def count(self, error: Any, message: Any) -> None:
-        """Takes in what became of a record. It is a callback of the client library."""
+        """librdkafka's delivery callback."""
         if error is not None:
             self.failed += 1
             self.cause = self.cause or _cause(error, message)
             return
         where = TopicPartition(message.topic(), message.partition())
         offset = message.offset()
-        at = offset if offset is not None and offset >= 0 else None  # With acks=0 nobody tells.
+        at = offset if offset is not None and offset >= 0 else None  # With acks=0 the offset is unknown.
         records, first, last = self._written.get(where, (0, at, at))
         known = [each for each in (first, last, at) if each is not None]
         self._written[where] = (records + 1, min(known, default=None), max(known, default=None))
@@ -50,5 +50,5 @@ class DeliveryReport:
 
 def _cause(error: Any, message: Any) -> str:
     cause = with_remedy(why_not_written(error, message))
-    # The library keeps back why the broker refused the record each time.
+    # librdkafka hides the errors of the broker that it retried.
     return f"{cause}; `{command('doctor')}` looks for the cause" if error.code() == error._MSG_TIMED_OUT else cause

@@ -1,4 +1,4 @@
-"""Turns the JSON in keys and values into Avro, Protobuf or JSON with a schema's id, as `produce` is told."""
+"""Encodes JSON keys and values as Avro, Protobuf or JSON with a schema id, for `produce`."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class _Encoder(NamedTuple):
             raise SerializationError(f"{error}; each record must be one line, as `jq -c` writes it") from None
 
     def key(self, data: bytes) -> bytes:
-        """People write a key that is a string without its quotes."""
+        """Users write a string key without its quotes."""
         try:
             return self.serde.encode_json(data, self.schema_id, self.message)
         except SerializationError as error:
@@ -51,7 +51,7 @@ class RecordEncoder:
             self._value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
     def encoded(self, drafts: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
-        """Leaves out blank lines, and leaves null as it is. Raises ClientError at the first misfit."""
+        """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
         for number, draft in enumerate(drafts, 1):
             key, value, part = draft.key, draft.value, "key"
             if self._value and not key and value is not None and not value.strip():
@@ -83,14 +83,14 @@ def _encoder(
         schema_id = (
             version_of(registry, subject).id if file is None else _register_schema(registry, subject, file, options)
         )
-    registry.schema(schema_id)  # Its failure is none of the first record.
+    registry.schema(schema_id)  # Fail now, so that the first record is not blamed.
     return _Encoder(Serde(registry), schema_id, message)
 
 
 def _register_schema(registry: Registry, subject: str, file: str, options: argparse.Namespace) -> int:
     definition = read_schema(file, options.type)
     with prefix_errors(file):
-        known = registry.look_up(subject, definition)  # It takes no right to write.
+        known = registry.look_up(subject, definition)  # A lookup needs no write permission.
     if known is not None:
         return known.id
     schema_id = register(registry, subject, definition, file)

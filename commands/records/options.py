@@ -1,4 +1,4 @@
-"""What `produce` and `consume` have alike on their command lines, and the settings of the client library from it."""
+"""The options that `produce` and `consume` share, and the librdkafka settings derived from them."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from commands.kafka.librdkafka import translate_properties
 from commands.records.template import Part, TemplateError, parse_template
 
 JSON: Final = "json"
-"""The format that is no template: a JSON object a line, as `consume` writes them into a pipe."""
+"""The only format that is not a template: one JSON object per line, as `consume` writes to a pipe."""
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
-    """Adds where the cluster is, and properties of the client. `kind` is producer or consumer."""
+    """Adds the cluster options and client properties. `kind` is producer or consumer."""
     parser.add_argument(
         "-X",
         dest="client_properties",
@@ -34,9 +34,10 @@ def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
 def client_settings(
     kind: str, options: argparse.Namespace, defaults: Mapping[str, str], told: Mapping[str, str | None]
 ) -> dict[str, Any]:
-    """Returns the settings of the client library, from Kafka's properties.
+    """Returns the librdkafka settings for Kafka's properties.
 
-    The `defaults` give way to the file of properties, and that to what the options of the command have `told`."""
+    The properties file overrides `defaults`, and `told`, from the command's options, overrides both.
+    """
     files = [] if options.command_config is None else [options.command_config]
     in_files = client_properties(*files, servers=bootstrap_of(options))
     typed = key_values(options.client_properties)
@@ -55,7 +56,7 @@ def client_settings(
 
 
 def record_format(text: str) -> tuple[Part, ...] | str:
-    """Reads the value of `--format`. It is a type of argparse."""
+    """Parses the value of `--format`. An argparse type."""
     if text == JSON:
         return JSON
     try:

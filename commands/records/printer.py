@@ -25,7 +25,8 @@ Column = Callable[[Records], Iterable[bytes]]
 def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
     """Returns a function that prints records.
 
-    With `is_safe`, texts come without control characters, for a terminal. Otherwise their bytes are as they are."""
+    With `is_safe`, control characters are escaped for a terminal. Otherwise the bytes are unchanged.
+    """
     line = [part.text if isinstance(part, Text) else b"" for part in parts]
     columns = [(place, _column(part, is_safe)) for place, part in enumerate(parts) if not isinstance(part, Text)]
 
@@ -39,7 +40,7 @@ def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
 
 
 def table_printer(*, has_topic: bool) -> tuple[str, Print]:
-    """Returns the heading of a table that grows line by line, and a function that prints records as lines of it."""
+    """Returns the header of a streaming table, and a function that prints records as its rows."""
     topic = f"{'topic':<16}  " if has_topic else ""
     heading = f"{topic}{'partition':>9}  {'offset':>10}  {'time':<24}  {'key':<12}  value"
 
@@ -49,7 +50,7 @@ def table_printer(*, has_topic: bool) -> tuple[str, Print]:
         key, value = _cell(record.key), _cell(record.value)
         line = f"{topic}{record.partition:>9}  {record.offset:>10}  {time:<24}  {key:<12}  {value}\n"
         if record.headers:
-            # Few records have some, and nobody knows that when the heading is printed.
+            # Few records have headers, and that is unknown when the table's header is printed.
             headers = ", ".join(f"{escape(name)}={_cell(value)}" for name, value in record.headers)
             line += f"{'':<{heading.index('key')}}{'headers':<12}  {headers}\n"
         return line
@@ -62,7 +63,7 @@ def _cell(data: bytes | None) -> str:
 
 
 def _column(part: Field | Headers, is_safe: bool) -> Column:
-    """Returns a function that makes what a part prints of each record."""
+    """Returns a function that formats one part of the template for all records."""
     match part:
         case Headers(None):
             return lambda records: [_as_list(each, is_safe) for each in records.headers()]
@@ -98,7 +99,7 @@ def _as_records(headers: Sequence[Header]) -> Records:
 
 
 def _size(data: bytes | None) -> int:
-    """The size that tells null from an empty text."""
+    """Returns the size, with -1 for null."""
     return -1 if data is None else len(data)
 
 
@@ -136,5 +137,5 @@ def _as_list(headers: Sequence[Header], is_safe: bool) -> bytes:
 
 
 def shown(data: bytes) -> bytes:
-    """Returns what a terminal may see of a text: lines stay lines, and other control characters are written out."""
+    """Returns text that is safe for a terminal: newlines stay, and other control characters are escaped."""
     return escape_lines(data.decode(errors="backslashreplace")).encode()

@@ -1,7 +1,7 @@
-"""Reads records by the client library and writes them out, from the first to the last.
+"""The loop that polls records and writes them to the output.
 
-What is printed goes out at once when no more records are at hand. Offsets of a group are stored only for records that
-were written out, so that a reader who goes away (`| head`) loses nothing.
+Output is flushed as soon as no more records are available. A group's offsets are stored only for records that were
+written, so nothing is lost if the pipe closes (`| head`).
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from commands.records.standalone_consumer import ReadRefusedError, StandaloneCon
 from protocol.ids import TopicPartition
 
 SLICE_S: Final = 0.2
-"""A wait in the library lets signals through after so long."""
+"""The longest wait inside librdkafka, which delays signal handlers."""
 PENDING_BYTES_MAX: Final = 1 << 16
 KEPT_BYTES: Final = 48 << 20
 
 
 class ReadLoop:
-    """Reads until it is stopped, or one of its limits is reached. What else ends it is for subclasses to say."""
+    """Reads until it is stopped or reaches a limit. Subclasses add further stop conditions."""
 
     def __init__(
         self,
@@ -39,8 +39,8 @@ class ReadLoop:
         timeout_s: float | None = None,
         client: Client | None = None,
     ) -> None:
-        """`maximum` is a number of records, `timeout_s` how long none may come. With a client, partitions are read
-        without a group; it is closed in the end."""
+        """`maximum` is a number of records, and `timeout_s` an idle timeout. With a client, partitions are read without
+        a group, and the client is closed at the end."""
         self.count = 0
         self.stopped_by: int | None = None
         """The signal that has ended the reading."""
@@ -52,7 +52,7 @@ class ReadLoop:
         self._seen: dict[TopicPartition, int] = {}
         self._client = client
         self._refusal: ReadRefusedError | None = None
-        """Why a node does not let the client in."""
+        """The authentication or authorization failure, if any."""
         self._group: str | None = settings.get("group.id")
         self._consumer: Any
         self._poll: Callable[[float], Records | Any | None]
@@ -70,8 +70,8 @@ class ReadLoop:
             self._poll = GroupPoller(self._consumer).poll
 
     def stop_at(self, *numbers: signal.Signals) -> None:
-        """Has signals end the reading. What is at hand is still written, and the group is left. A second signal ends
-        the process."""
+        """Makes signals stop the loop gracefully: it writes pending records and leaves the group. A second signal
+        terminates the process."""
 
         def stop(number: int, _: object) -> None:
             self.stopped_by = number
@@ -117,20 +117,20 @@ class ReadLoop:
             self._client.close()
 
     def wanted(self, records: Records) -> Records:
-        """Returns the first of the records, as far as they are to be read."""
+        """Returns the leading records that are within the limits."""
         return records
 
     def text_of(self, records: Records) -> bytes:
-        """Returns what is printed for records. Raises ClientError if one cannot be printed."""
+        """Formats records. Raises ClientError if one cannot be printed."""
         raise NotImplementedError
 
     def is_over(self) -> bool:
-        """Tells whether enough has been read."""
+        """Whether enough has been read."""
         return False
 
     def ends_with(self, message: Any) -> bool:
-        """Prints an error. Returns whether nothing more is to be read: as in Kafka, nobody reads past a damaged
-        record. Raises ClientError for what does not pass."""
+        """Prints an error, and returns whether to stop: as in Kafka, reading never continues past a corrupt record.
+        Raises ClientError for a permanent error."""
         error = message.error()
         if is_refusal(error):
             raise self.refusal(error, message.topic())
@@ -140,11 +140,11 @@ class ReadLoop:
         return bool(error.code() == self._library.KafkaError._BAD_MSG)
 
     def refusal(self, error: Any, topic: str | None = None) -> ReadRefusedError:
-        """Returns what an error says, and the right that is missing if it is that."""
+        """Returns the text of an error, naming the missing permission if that is the cause."""
         return ReadRefusedError(error.code(), escape(text_of(error)), "read", topic=topic, group=self._group)
 
     def _on_error(self, error: Any) -> None:
-        """Takes in what went wrong with a connection. It is a callback of the library."""
+        """librdkafka's callback for connection errors."""
         if is_refusal(error):
             self._refusal = self.refusal(error)
         else:
@@ -161,7 +161,7 @@ class ReadLoop:
             if len(records) == 1:
                 self.count += 1
                 raise
-            for index in range(len(records)):  # Those before the bad one are printed.
+            for index in range(len(records)):  # Print the records before the bad one.
                 self._take(records.part(index, index + 1))
             return
         self.count += len(records)
@@ -179,28 +179,26 @@ class ReadLoop:
         self._store()
 
     def _store(self) -> None:
-        """Tells the group about the records that are written out."""
+        """Stores the offsets of the records that have been written."""
         for where, offset in self._seen.items():
-            # A partition that another member has by now is that member's to read again.
+            # If the partition has been reassigned, its new owner reads the records again.
             with suppress(self._library.KafkaException):
                 self._consumer.store_offsets(offsets=[self._library.TopicPartition(*where, offset)])
         self._seen.clear()
 
 
 def _keep_freed_memory() -> None:
-    """Keeps glibc from giving the memory of each answer back to the system, which would clear it for the next one.
-    That costs a third of the processor time. glibc keeps twice the largest block that was freed; this one is never
-    touched."""
+    """Keeps glibc from returning each response's memory to the kernel, which would zero it again for the next one. That
+    costs a third of the CPU time. glibc retains twice the largest freed block; this one is never touched."""
     bytes(KEPT_BYTES // 2)
 
 
 def _is_pipe_closed(output: BinaryIO) -> bool:
-    """Tells whether the reader of the output has gone (`| head`), which a write would only find out with the next
-    record."""
+    """Whether the output pipe is closed (`| head`). A write would notice only at the next record."""
     try:
         looked = select.poll()
-        looked.register(output, select.POLLOUT)  # macOS looks at nothing that it is not asked for.
-    except OSError:  # It is no file of the system.
+        looked.register(output, select.POLLOUT)  # macOS reports only the requested events.
+    except OSError:  # It has no file descriptor.
         return False
     return any(event & (select.POLLERR | select.POLLHUP) for _, event in looked.poll(0))
 
@@ -216,7 +214,7 @@ class GroupPoller:
     def poll(self, timeout_s: float) -> Records | Any | None:
         """Returns the next records, or a message with an error, if any come in time."""
         if not self._found:
-            # The library waits until it has as many messages as were asked for.
+            # librdkafka waits until it has the requested number of messages.
             messages = self._consumer.consume(MESSAGES_MAX if timeout_s == 0 else 1, timeout_s)
             for (is_record, topic, partition, timestamp_type), those in groupby(messages, _kind):
                 if is_record:

@@ -1,7 +1,7 @@
-"""Finds records in a stream by a format: the opposite of `printer.py`.
+"""Parses records from a stream by a format: the inverse of `printer.py`.
 
-A text goes to where the next literal of the format begins, or is as long as its size before it says. What is printed
-with sizes therefore comes back as it was, whatever is in it.
+A field extends to the format's next literal, or has the length that a preceding size field gives. So output with sizes
+round-trips for any content.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ from commands.records.template import (
 )
 
 RECORD_BYTES_MAX: Final = 1 << 27
-"""No record can be as large by far; without the text that ends it, a whole disk would be read."""
+"""Far above any record size. Without a limit, input without a delimiter would be read entirely into memory."""
 SHOWN_MAX: Final = 40
 _SIZES: Final = {text: size for size, text in SIZE_OF.items()}
 
 
 class Source(Protocol):
     def until(self, end: bytes, size: int, /) -> bytes:
-        """The bytes to the next `end`, with it. There are fewer where the input ends, or `size` of them."""
+        """Returns the bytes through the next `end`; fewer at the end of the input, and at most `size`."""
 
     def exactly(self, size: int, /) -> bytes:
-        """So many bytes, or fewer where the input ends."""
+        """Returns the requested number of bytes, or fewer at the end of the input."""
 
 
 class TruncatedInputError(ClientError):
@@ -48,7 +48,7 @@ class TruncatedInputError(ClientError):
 
 
 class _PartialRecord:
-    """What has been read of a record, or of a header."""
+    """The fields read so far of a record or a header."""
 
     def __init__(self) -> None:
         self.texts: dict[Item, bytes | None] = {}
@@ -57,14 +57,14 @@ class _PartialRecord:
 
 
 class _Input:
-    """The input, and whether anything was there since the current record began."""
+    """The input, and whether any of it was consumed since the current record began."""
 
     def __init__(self, source: Source, *, is_begun: bool = False) -> None:
         self._source = source
         self.is_begun = is_begun
 
     def text(self, end: bytes, *, is_last: bool) -> bytes:
-        """The text before `end`. Behind the last text of a format, the end of the input will do."""
+        """Returns the bytes before `end`. The end of the input also terminates the format's last field."""
         data = self._source.until(end, RECORD_BYTES_MAX)
         self.is_begun |= bool(data)
         if data.endswith(end):
@@ -104,7 +104,7 @@ class _Input:
 
 
 class MemorySource:
-    """A text as an input."""
+    """Bytes in memory as a `Source`."""
 
     def __init__(self, text: bytes) -> None:
         self._text = text
@@ -124,14 +124,15 @@ _Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
 
 
 def json_records(source: Source) -> Iterator[ProducerRecord]:
-    """Yields the records of lines of JSON. Empty lines are none."""
+    """Yields the records of JSON lines, skipping empty lines."""
     return _records(source, _json_record)
 
 
 def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
-    """Yields the records of an input that has a format.
+    """Yields the records of an input in the given format.
 
-    Raises TemplateError for a format by which nobody could tell where a field ends."""
+    Raises TemplateError if the format leaves the end of a field ambiguous.
+    """
     last = parts[-1]
     if isinstance(last, Text) and not any(isinstance(part, Field) and _tells_size(part) for part in parts):
         return _records(source, _within(last.text, _steps(parts[:-1])))
@@ -140,7 +141,7 @@ def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
 
 
 def check_scannable(parts: Sequence[Part]) -> None:
-    """Raises TemplateError for a format by which `records` could not read."""
+    """Raises TemplateError if `records` cannot parse this format."""
     _steps(parts)
 
 
@@ -149,7 +150,7 @@ def _tells_size(field: Field) -> bool:
 
 
 def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRecord]:
-    """Returns what reads records that end with a text and do not hold it, as lines do: none runs into the next one."""
+    """Returns a parser of records that end with a delimiter, like lines, so that none can run into the next."""
 
     def record(taken: _Input) -> ProducerRecord:
         text = taken.text(end, is_last=True)
@@ -200,7 +201,7 @@ def _json_record(taken: _Input) -> ProducerRecord | None:
 
 
 def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:
-    """Returns how a record is read, or with `is_inside` a header."""
+    """Returns the steps that parse a record, or with `is_inside` a header."""
     steps: list[_Step] = []
     known: set[Item] = set()
     index = 0

@@ -24,10 +24,10 @@ from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 
 RECORDS_MAX: Final = 500
-"""So many are locked at a time, as with Java's max.poll.records."""
+"""The maximum number acquired at once, like Java's max.poll.records."""
 DRAINED_S: Final = 2.0
-"""A queue counts as empty once its leaders have had no record for so long. A leader that is still loading the state of
-a partition answers as if it had none."""
+"""A queue counts as empty once its leaders have returned no record for this long. A leader that is still loading a
+partition's state also returns none."""
 
 
 class QueueOptions(NamedTuple):
@@ -37,7 +37,7 @@ class QueueOptions(NamedTuple):
     """For the records that were written out."""
     ends_when_drained: bool = False
     rejects_unprintable: bool = False
-    """Whether a record that cannot be printed is set aside. Otherwise it ends the reading."""
+    """Whether an unprintable record is rejected. Otherwise it ends the command."""
 
 
 class ShareReadLoop(ReadLoop):
@@ -53,7 +53,7 @@ class ShareReadLoop(ReadLoop):
         self._print_records = print_records
         self._found: deque[Records] = deque()
         self._due: dict[TopicPartition, dict[int, Acknowledgement]] = {}
-        """The outcomes that the leaders hear after the next write."""
+        """The acknowledgements to send after the next write."""
         self._empty_since_s: float | None = None
         super().__init__({"group.id": queue.group}, maximum, timeout_s, client)
 
@@ -63,7 +63,7 @@ class ShareReadLoop(ReadLoop):
         self._poll = self._next
 
     def _next(self, timeout_s: float) -> Records | None:
-        """`ReadLoop` writes out before it waits. So only a call that may wait acquires more records."""
+        """`ReadLoop` flushes its output before it waits, so only a call that may wait acquires more records."""
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
             for acquired in self._consumer.poll(timeout_s, min(left, RECORDS_MAX)):
@@ -114,7 +114,7 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates a missing share group at a place. Its first member would otherwise begin at the end of the topics."""
+    """Creates a missing share group at the given offsets. Its first member would otherwise start at the end."""
     found = find_group(client, group)
     if found is not None and found.type != SHARE:
         raise ClientError(f"Group {group} is a {found.type} group: a queue needs a share group, under another name")

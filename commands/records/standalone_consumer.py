@@ -1,9 +1,7 @@
-"""Reads partitions without a group.
+"""A consumer that reads partitions without a group.
 
-The client library cannot: it asks for the coordinator of a group in any case, and a cluster makes the topic of the
-groups' offsets then.
-
-It answers as `GroupConsumer` does, as far as `Reading` asks it, and takes the same settings.
+librdkafka cannot do that: it always looks up a group coordinator, which makes the cluster create `__consumer_offsets`.
+This class has the part of librdkafka's consumer interface that `ReadLoop` uses, and takes the same settings.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ from protocol.ids import TopicPartition
 T = TypeVar("T")
 
 TIMES: Final = Settings(request_timeout_s=5, keeps_trying=True)
-"""Whoever reads tries again for ever, and looks for Ctrl-C in between."""
+"""The read loop retries forever, and checks for Ctrl-C between attempts."""
 INT_MAX: Final = 2**31 - 1
 _RESETS: Final = {
     "latest": LATEST,
@@ -42,7 +40,7 @@ _RESETS: Final = {
 
 
 class ReadRefusedError(RefusedError):
-    """The cluster does not let the client read."""
+    """The client is not authorized to read."""
 
 
 class Failure(NamedTuple):
@@ -83,14 +81,14 @@ class StandaloneConsumer:
         self._reader.add(starts)
 
     def pause(self, partitions: list[Any]) -> None:
-        """Reads no more of partitions."""
+        """Stops reading the partitions."""
         for each in partitions:
             partition = TopicPartition(each.topic, each.partition)
             self._left.add(partition)
             self._reader.drop(partition)
 
     def store_offsets(self, offsets: list[Any]) -> None:
-        """Does nothing: no group is there to go on from them."""
+        """Does nothing, since there is no group."""
 
     def poll(self, timeout_s: float) -> Records | Failure | None:
         """Returns the next records or the next error, if any come in time. Raises ReadRefusedError."""
@@ -107,7 +105,7 @@ class StandaloneConsumer:
             self._found = self._found_in(self._fetched.popleft())
 
     def partitions(self) -> list[TopicPartition]:
-        """Returns all that there are in the cluster. Raises ClientError."""
+        """Returns all partitions of the cluster. Raises ClientError."""
         return self._reader.partitions()
 
     def close(self) -> None:
@@ -168,7 +166,7 @@ def _fetch_config(settings: Mapping[str, Any]) -> FetchConfig:
 
 
 def _choice(settings: Mapping[str, Any], key: str, choices: Mapping[str, T]) -> T:
-    """Returns what a setting stands for; the first of the choices is the default."""
+    """Returns the choice that a setting names. The first is the default."""
     text = settings.get(key, next(iter(choices)))
     if text not in choices:
         raise ClientError(f"{key}={escape(text)} must be one of {', '.join(choices)}")

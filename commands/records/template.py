@@ -18,7 +18,7 @@ class TemplateError(ClientError):
 
 
 class Item(StrEnum):
-    """What a record has to print."""
+    """The printable fields of a record."""
 
     TOPIC = "t"
     PARTITION = "p"
@@ -36,16 +36,16 @@ TEXTS: Final = {Item.TOPIC, Item.KEY, Item.VALUE}
 SIZE_OF: Final = {Item.KEY_SIZE: Item.KEY, Item.VALUE_SIZE: Item.VALUE}
 
 _ALIASES: Final = {"s": "v", "S": "V", "d": "T"}
-"""Other letters for the same: those of kcat, and the one of rpk for a time."""
+"""Alternative letters: kcat's, and rpk's for the timestamp."""
 _KCATS_SIZE: Final = "R"
 """kcat's letter for the size of the value in four bytes."""
 
 TEXT_FORMS: Final = ("hex", "base64", "json")
 _ORDERS: Final[tuple[Literal["big", "little"], ...]] = ("big", "little")
 INTEGER_FORMS: Final = {f"{order}{bits}": (order, bits // 8) for order in _ORDERS for bits in (8, 16, 32, 64)}
-"""The forms of numbers in bytes, with their order and how many there are."""
+"""The binary number formats, with their byte order and size."""
 ISO: Final = "iso"
-"""The form of a time that people read."""
+"""The human-readable timestamp format."""
 
 
 class Text(NamedTuple):
@@ -55,7 +55,7 @@ class Text(NamedTuple):
 class Field(NamedTuple):
     item: Item
     form: str = ""
-    """A text is as it is, and a number in decimal digits, unless this says otherwise."""
+    """The default is raw bytes for text, and decimal for numbers."""
 
 
 class Headers(NamedTuple):
@@ -79,7 +79,7 @@ def parse_template(text: str) -> tuple[Part, ...]:
 
 
 def unescape(text: str) -> bytes:
-    """Returns a text in which `\\n`, `\\t`, `\\x00` and the like stand for bytes, as separators are given."""
+    """Resolves escapes such as `\\n`, `\\t` and `\\x00` in a separator."""
     return b"".join(part.text if isinstance(part, Text) else b"" for part in _parts(text.replace("%", "%%")))
 
 
@@ -116,7 +116,7 @@ def _parts(text: str) -> Iterator[Part]:
 
 
 def _join_literals(parts: Iterator[Part]) -> Iterator[Part]:
-    """Makes one of literals that follow one another."""
+    """Joins adjacent literals."""
     pending = b""
     for part in parts:
         if isinstance(part, Text):
@@ -131,7 +131,7 @@ def _join_literals(parts: Iterator[Part]) -> Iterator[Part]:
 
 
 def _find_closing_brace(text: str, at: int) -> int:
-    """Returns where the brace is closed that is opened at `at`."""
+    """Returns the position of the brace that closes the one at `at`."""
     depth = 0
     for index in range(at, len(text)):
         depth += {"{": 1, "}": -1}.get(text[index], 0)

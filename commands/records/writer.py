@@ -1,4 +1,4 @@
-"""Gives records to the client library, which writes them."""
+"""Produces records with librdkafka."""
 
 from __future__ import annotations
 
@@ -15,25 +15,25 @@ from commands.kafka.librdkafka import as_client_errors, is_refusal, library, tex
 from protocol.errors import ErrorCode
 
 SLICE_S: Final = 0.2
-"""A wait in the library lets Ctrl-C through after so long."""
+"""The longest wait inside librdkafka, which delays Ctrl-C."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""After so many of these waits whoever wants to end a command is told why it goes on."""
+"""After this many waits, a user who has interrupted the command is told why it is still running."""
 ANY_PARTITION: Final = -1
 NOW: Final = 0
 
 
 class Writer:
     def __init__(self, settings: Mapping[str, Any], on_delivery: Callable[[Any, Any], None]) -> None:
-        """`on_delivery` is called with an error, or None, and the message, once it is known what became of a record."""
+        """`on_delivery` receives an error or None, and the message, once a record's outcome is known."""
         self._on_delivery = on_delivery
         self._refusal = ""
-        """Why a node did not let the client in, the last time."""
+        """The last authentication or authorization failure."""
         self._is_refused = False
         self._has_written = False
         self._topic = ""
         """Where the last record goes."""
         self.stopped_by: int | None = None
-        """The signal that has given up records which waited."""
+        """The signal that discarded the pending records."""
         with as_client_errors():
             self._producer = library().Producer({**settings, "error_cb": self._on_error})
 
@@ -47,9 +47,10 @@ class Writer:
             self._drop_refused()
 
     def flush(self, *, is_stopping: bool = False) -> None:
-        """Waits until it is known of every record. A signal gives up those that still wait: they are not written.
+        """Waits for the outcome of every record. A signal discards the pending ones, which are then not written.
 
-        `is_stopping` says that a signal has ended the input, so that somebody wants this to end."""
+        `is_stopping` means that a signal has already ended the input.
+        """
         for each in (signal.SIGINT, signal.SIGTERM):
             if signal.getsignal(each) is not signal.SIG_IGN:
                 signal.signal(each, self._give_up)
@@ -71,9 +72,11 @@ class Writer:
 
     @contextmanager
     def _translate_errors(self) -> Iterator[None]:
-        """Turns the library's exceptions into ClientError.
+        """Turns librdkafka's exceptions into ClientError.
 
-        A producer first asks for an id, which all get who may write anywhere. Others are told of the cluster."""
+        A producer first requests a producer id, which needs write access to some topic. Without that, the error names
+        the cluster.
+        """
         errors = library()
         with as_client_errors():
             try:
@@ -85,15 +88,15 @@ class Writer:
                 raise RefusedError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, None, "write", topic=self._topic) from None
 
     def _on_error(self, error: Any) -> None:
-        """Takes in what went wrong with a connection. It is a callback of the library."""
+        """librdkafka's callback for connection errors."""
         if is_refusal(error):
             self._refusal, self._is_refused = text_of(error), True
         else:
             warn(error)
 
     def _drop_refused(self) -> None:
-        """Gives up the records that wait, if the client was not let in: Java's producer does, and the library would try
-        again until their time is over. Where records were written, the other nodes still take theirs."""
+        """Discards the pending records after an authentication failure, as Java's producer does; librdkafka would retry
+        until they time out. If records have been written, the other nodes still accept theirs."""
         if self._is_refused and not self._has_written:
             self._is_refused = False
             self._producer.purge(in_flight=False)
@@ -110,7 +113,7 @@ class Writer:
         self._on_delivery(error, message)
 
     def _try_produce(self, topic: str, record: ProducerRecord) -> bool:
-        """Gives the library a record, and tells whether it took it. It does not while it holds as much as it may."""
+        """Passes a record to librdkafka, and returns False if its queue is full."""
         try:
             self._producer.produce(
                 topic,

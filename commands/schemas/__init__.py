@@ -1,1 +1,1 @@
-"""The parts that `schema`, `produce` and `consume` share: where the registry is, and files of schemas."""
+"""The parts that `schema`, `produce` and `consume` share: locating the registry, and reading schema files."""

@@ -21,7 +21,7 @@ _CONTAINER: Final = b"Obj\x01"
 
 
 def read_schema(file: str, schema_type: str | None = None) -> Definition:
-    """The language is `schema_type`, else it follows from the text, else from the ending. Raises ClientError."""
+    """The language is `schema_type`, or else follows from the text or the file extension. Raises ClientError."""
     text = _text_of(file)
     printed = _unwrap_schema(text)
     if printed is not None:

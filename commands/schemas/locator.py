@@ -42,9 +42,10 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
 
 
 def usual_url(bootstrap: str) -> str | None:
-    """Returns the address of the registry of a plain local node.
+    """Returns the registry address of a local node with default settings.
 
-    A node at another port is another cluster, and the same ids mean other schemas there."""
+    A node on another port is another cluster, where the same ids mean other schemas.
+    """
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == NODE_PORT:
             return f"http://{Address(host, REGISTRY.port)}"
@@ -70,13 +71,13 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registr
 
 
 def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
-    """Raises ClientError if the registry at the usual port says that it is another cluster's."""
+    """Raises ClientError if the registry at the default port belongs to another cluster."""
     try:
         theirs = registry.cluster_id()
         with client_of(options, Settings(contact_timeout_s=CHECK_S)) as client:
             ours = theirs and client.view().cluster_id
     except ClientError:
-        return  # Not every registry tells its cluster, and the command's own request names any other trouble.
+        return  # Not every registry reports its cluster, and the command's own request reveals any other problem.
     if ours and theirs != ours:
         registry.close()
         raise ClientError(f"The registry at {registry.url} is that of another cluster ({theirs}): {NAME_IT}")
@@ -95,7 +96,7 @@ def with_remedy(error: ClientError) -> str:
 
 @contextmanager
 def open_registry(options: argparse.Namespace) -> Iterator[Registry]:
-    """Gives the registry, and adds remedies to its errors."""
+    """Yields the registry, and adds remedies to its errors."""
     from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
     try:

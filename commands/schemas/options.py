@@ -35,7 +35,7 @@ def wants_encoding(options: argparse.Namespace) -> bool:
 
 
 def number(text: str) -> int:
-    """Reads a version or an id. It is a type of argparse."""
+    """Parses a version or an id. An argparse type."""
     if not (text.isascii() and text.isdigit() and 0 < int(text[:11]) < 2**31):
         raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 on")
     return int(text)

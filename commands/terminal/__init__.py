@@ -1,1 +1,1 @@
-"""What commands for people print and ask, on a terminal and in a pipe."""
+"""Output and prompts of the commands, on a terminal and in a pipe."""

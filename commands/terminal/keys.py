@@ -1,4 +1,4 @@
-"""Keys that are pressed while a command goes on, without Enter behind them."""
+"""Reads single key presses while a command runs."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from client.interrupts import cleanup_on_interrupt
 
 @contextmanager
 def pressed_keys() -> Iterator[Callable[[float], str]]:
-    """Yields a function that waits so many seconds for a key, and returns it, or nothing.
+    """Yields a function that waits up to the given seconds for a key, and returns it or an empty string.
 
-    Where no terminal is behind the standard input, it only waits."""
+    If standard input is not a terminal, it only waits.
+    """
     if not sys.stdin.isatty():
         yield _sleep
         return
@@ -31,7 +32,7 @@ def pressed_keys() -> Iterator[Callable[[float], str]]:
 
 @contextmanager
 def preserve_terminal_mode(terminal: int) -> Iterator[None]:
-    """Leaves a terminal in the mode in which it was."""
+    """Restores the terminal's mode on exit."""
     import termios
 
     restore = partial(termios.tcsetattr, terminal, termios.TCSADRAIN, termios.tcgetattr(terminal))

@@ -1,4 +1,4 @@
-"""A bar for work that takes long, on a terminal only: standard error stays clean in scripts and logs."""
+"""A progress bar, shown only on a terminal, so that standard error stays clean in scripts and logs."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from client.interrupts import cleanup_on_interrupt
 
 
 def is_watched() -> bool:
-    """Tells whether somebody would see a bar."""
+    """Whether a progress bar would be visible."""
     return sys.stderr.isatty()
 
 
 @contextmanager
 def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]]:
-    """Yields a function that is told how much is done by now. `total` is None where nobody knows."""
+    """Yields a function that takes the amount done so far. `total` is None if unknown."""
     if not is_watched():
         yield lambda done: None
         return

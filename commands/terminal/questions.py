@@ -1,4 +1,4 @@
-"""Asking before something is done that cannot be undone."""
+"""Confirmation prompts for irreversible actions."""
 
 from __future__ import annotations
 
@@ -11,13 +11,11 @@ from client.listing import some_of
 
 
 class NotConfirmedError(ClientError):
-    """Nobody agreed, and so nothing was done."""
+    """The action was not confirmed, so nothing was done."""
 
 
 def confirm(question: str, is_agreed: bool) -> None:
-    """Asks on the terminal, unless the command line has agreed already (`--yes`). Raises Unconfirmed.
-
-    Where nobody can be asked, nobody has agreed."""
+    """Asks on the terminal, unless `--yes` was given. Raises NotConfirmedError on a refusal or without a terminal."""
     if is_agreed:
         return
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
@@ -28,7 +26,7 @@ def confirm(question: str, is_agreed: bool) -> None:
 
 
 def describe_names(names: Sequence[str], kind: str) -> str:
-    """Returns what a question is about: `topic a`, or `7 topics (a, b, c, d, e and 2 more)`."""
+    """Returns names for a prompt: `topic a`, or `7 topics (a, b, c, d, e and 2 more)`."""
     if len(names) == 1:
         return f"{kind} {names[0]}"
     return f"{len(names)} {kind}s ({some_of(names)})"

@@ -1,5 +1,4 @@
-"""Rows of values: a table for whoever looks at a terminal, a JSON object a line for whoever reads a pipe, or a line as
-the reader has asked for it."""
+"""Prints rows: as a table on a terminal, as JSON lines in a pipe, or by the user's template."""
 
 from __future__ import annotations
 
@@ -18,12 +17,10 @@ if TYPE_CHECKING:
 Row: TypeAlias = Mapping[str, object]
 
 NOTHING: Final = "-"
-"""What a table shows for a value that is not there."""
+"""A table's placeholder for a missing value."""
 
 
 class OutputMode(Enum):
-    """The form in which a command answers."""
-
     TABLE = "table"
     JSON = "json"
 
@@ -53,16 +50,16 @@ def cell_text(value: object) -> str:
 
 
 class Column(NamedTuple):
-    """A column of a table. JSON has all that is in the rows, whatever the columns are."""
+    """A column of a table. JSON output has all fields of the rows, regardless of the columns."""
 
     key: str
     heading: str = ""
-    """What stands above the column, where that is not the key."""
+    """The header, if it differs from the key."""
     is_number: bool = False
     text: Callable[[object], str] = cell_text
-    """How a table writes a value that is there, where a program wants it otherwise (`quantities.py`)."""
+    """Formats a value for a table, while JSON keeps the raw value (`admin/quantities.py`)."""
     of_row: Callable[[Row], str] | None = None
-    """How a table writes a value that means little without others of its row."""
+    """Formats a cell that depends on other values of its row."""
 
     def title(self) -> str:
         return self.heading or self.key.replace("_", " ")
@@ -75,17 +72,17 @@ class Column(NamedTuple):
 
 
 def output_mode(wanted: str | None) -> OutputMode:
-    """Returns the form that was asked for, or else what suits the standard output."""
+    """Returns the requested mode, or else the one that suits standard output."""
     if wanted is not None:
         return OutputMode(wanted)
     return OutputMode.TABLE if sys.stdout.isatty() else OutputMode.JSON
 
 
 def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> None:
-    """Prints the rows. JSON lines leave as the rows come; a table is printed once all are there."""
+    """Prints the rows. JSON lines are streamed; a table is printed once all rows are known."""
     if form is OutputMode.TABLE:
         cells = _cells(rows, columns)
-        # Where nothing was done, standard error has said why, and an empty table would only hide it.
+        # If nothing was done, standard error has the reason, and an empty table would only obscure it.
         if cells or all(column.key != "result" for column in columns):
             _printer().print(columns, cells)
     else:
@@ -95,10 +92,11 @@ def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> 
 def show_details(
     things: Iterable[Row], facts: Sequence[Column], lists: Mapping[str, Sequence[Column]], form: OutputFormat
 ) -> None:
-    """Prints things that have lists of rows in them, such as a topic with its partitions.
+    """Prints objects that contain lists of rows, such as a topic with its partitions.
 
-    JSON has one object a thing, with its lists. On a terminal the facts stand below each other, and under them each
-    list that is not empty as a table; `lists` has its columns by its key."""
+    JSON has one line per object, including its lists. A terminal shows the facts one below the other, followed by a
+    table for each non-empty list. `lists` has the columns of each list by its key.
+    """
     if form is not OutputMode.TABLE:
         _print_lines(things, form)
         return
@@ -123,8 +121,8 @@ def _print_lines(rows: Iterable[Row], form: OutputFormat) -> None:
 
 
 def fill_template(template: str, row: Row) -> str:
-    """Returns the template with the values of a row; \\t and \\n are a tab and a new line. A key that the row has not
-    stays as it is, so that one sees the mistake."""
+    """Fills the template with a row's values; \\t and \\n are a tab and a newline. An unknown key is left in place, so
+    that the mistake is visible."""
 
     def value(match: re.Match[str]) -> str:
         if match[0] in _ESCAPES:

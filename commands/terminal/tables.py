@@ -1,5 +1,5 @@
-"""Tables of texts, as rich draws them. It takes half a millisecond for a row, and therefore lays out and draws only the
-heads: rows are lines of padded texts."""
+"""Tables in the style of rich. Since rich takes half a millisecond per row, it lays out and draws only the headers, and
+rows are printed as padded strings."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from commands.terminal.rows import Column
 
 _GAP: Final = "   "
-"""What separates two columns."""
+"""The column separator."""
 
 
 class _Widest:
-    """The widest cell of a column, in a table for its head: it learns how wide the column is."""
+    """Stands for a column's widest cell while the header is laid out, and records the resulting width."""
 
     def __init__(self, wanted: int) -> None:
         self.width = wanted
@@ -38,11 +38,11 @@ class _Widest:
 
 
 class Printer:
-    """Prints tables to the standard output. Where that is no terminal, no line is broken to fit one."""
+    """Prints tables to standard output. Lines are wrapped only on a terminal."""
 
     def __init__(self) -> None:
         self._console = Console(highlight=False, width=None if sys.stdout.isatty() else sys.maxsize)
-        self._head = lru_cache(maxsize=1024)(self._draw_head)  # Many small tables often have equal ones.
+        self._head = lru_cache(maxsize=1024)(self._draw_head)  # Small tables often have identical headers.
 
     def print(self, columns: Sequence[Column], rows: Sequence[Sequence[str]]) -> None:
         widest = tuple(max(map(_width, texts)) for texts in zip(*rows, strict=True)) or (0,) * len(columns)

@@ -1,4 +1,4 @@
-"""Brokers that are named by their ids."""
+"""Validates the broker ids of a command line."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from client.errors import ClientError
 
 
 def known_brokers(client: Client, wanted: Collection[int]) -> list[int]:
-    """Returns the brokers that are wanted, or all that are there. Raises ClientError for one that is not."""
+    """Returns the given brokers, or all if none are given. Raises ClientError for an unknown one."""
     there = sorted(client.retry(client.view).nodes)
     for broker in wanted:
         if broker not in there:

@@ -1,10 +1,10 @@
-"""Plans a reassignment: all replicas on the wanted brokers, as many on each, with as few as possible moved.
+"""Plans a reassignment that spreads all replicas evenly over the given brokers and moves as few as possible.
 
-Replicas that must leave go to the brokers that have fewest. Then brokers that still have more than others give them
-some. Replicas of a partition stay on different racks as far as they can. Last, replicas change places within their
-partitions until all brokers are the preferred leaders of as many, which moves no data.
+Replicas that must move go to the brokers with the fewest. Then brokers that still have more than others give up some. A
+partition's replicas stay on different racks where possible. Finally, replica lists are reordered to balance the
+preferred leaders, which moves no data.
 
-Pure. What counts is the number of replicas, not their size.
+Pure. It balances the number of replicas, not their size.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Assignment: TypeAlias = "dict[TopicPartition, list[int]]"
 
 
 class PlanError(Exception):
-    """What is wanted cannot be; the text says why."""
+    """No assignment meets the requirements."""
 
 
 def plan(
@@ -28,9 +28,10 @@ def plan(
     racks: Mapping[int, str | None],
     replication_factor: int | None = None,
 ) -> Assignment:
-    """Returns the new replicas, preferred leader first, of the partitions that need others or another order.
+    """Returns the new replicas, preferred leader first, of the partitions whose replicas or order change.
 
-    Each keeps its number of replicas, unless another is given. Raises PlanError."""
+    Each keeps its replication factor, unless one is given. Raises PlanError.
+    """
     most = replication_factor or max(map(len, present.values()), default=0)
     if most > len(brokers):
         raise PlanError(f"{most} replicas need as many brokers, and only {len(brokers)} would have them")
@@ -61,7 +62,7 @@ class _Planner:
         staying = [broker for broker in present if broker in self._load]
         while len(staying) > count:
             staying.remove(self._dispensable(staying))
-        # Those that leave keep their places free, so that preferred leaders stay spread.
+        # Departing replicas leave holes at their positions, so that preferred leaders stay balanced.
         slots = [broker if broker in staying else _HOLE for broker in present]
         while len(slots) > count:
             slots.reverse()
@@ -73,7 +74,7 @@ class _Planner:
             self._add(partition, broker)
 
     def fill(self, partition: TopicPartition) -> None:
-        """Finds a broker for each replica that is missing: on a new rack if there is one, and with the fewest."""
+        """Assigns each missing replica to the least loaded broker, preferring an unused rack."""
         replicas = self.assignment[partition]
         while _HOLE in replicas:
             taken = {self._racks.get(broker) for broker in replicas if broker != _HOLE}
@@ -89,7 +90,7 @@ class _Planner:
             self._add(partition, best)
 
     def level(self) -> None:
-        """Moves replicas from the brokers with most to those with fewest, until none has two more than another."""
+        """Moves replicas from the fullest brokers to the emptiest, until their counts differ by at most one."""
         has_moved = True
         while has_moved:
             order = sorted(self._load, key=lambda broker: self._load[broker])
@@ -101,7 +102,7 @@ class _Planner:
             )
 
     def level_leaders(self) -> None:
-        """Changes the order of replicas where a broker comes first more often than another."""
+        """Reorders replicas to balance the preferred leaders."""
         leading = Counter(replicas[0] for replicas in self.assignment.values())
         has_changed = True
         while has_changed:
@@ -115,7 +116,7 @@ class _Planner:
                     has_changed = True
 
     def _move_one(self, source: int, target: int) -> bool:
-        """Moves a replica that can be, if possible of a topic that the target has least of."""
+        """Moves one replica, preferably of the topic of which the target has the fewest."""
         held = self._held[source]
         for topic in sorted(held, key=lambda topic: self._count(target, topic) - len(held[topic])):
             for partition in held[topic]:
@@ -130,7 +131,7 @@ class _Planner:
         return False
 
     def _dispensable(self, replicas: Sequence[int]) -> int:
-        """Returns the replica that is missed least: not the leader, nor the only one on its rack."""
+        """Returns the best replica to drop: neither the leader nor the only one on its rack."""
         return max(
             replicas[1:],
             key=lambda broker: (self._rack_count(each for each in replicas if each != broker), self._load[broker]),

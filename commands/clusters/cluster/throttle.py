@@ -1,8 +1,8 @@
-"""How much brokers copy a second while partitions move. Counterpart: the throttles of ReassignPartitionsCommand.
+"""Replication throttles for a reassignment. Counterpart: the throttles of ReassignPartitionsCommand.
 
-The lists of throttled replicas are marked as those of a reassignment, and tell which brokers have a rate
-(`protocol/throttled_replicas.py`). Controllers of Barnabas take both away when nothing moves any more. For those
-of Apache Kafka, and for a move that never began, this does. Nobody else's throttles are touched.
+The throttled replica lists are marked as belonging to a reassignment, and identify the brokers that have a rate
+(`protocol/throttled_replicas.py`). A Barnabas controller removes lists and rates when the moves end. This module
+removes them for Apache Kafka, and for moves that never started. It never touches other throttles.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ from protocol.throttled_replicas import (
 )
 
 Copies = Mapping[TopicPartition, tuple[Collection[int], Collection[int]]]
-"""The brokers that have each partition, and those that get it."""
+"""The source brokers and the target brokers of each partition."""
 
 PROPAGATION_S: Final = 1.0
-"""By then every broker has heard of a throttle that a controller has taken away."""
+"""The time after which every broker knows that the controller has removed a throttle."""
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
-"""Where values come from that were set for this very topic or broker."""
+"""The config sources of values that were set for this specific topic or broker."""
 
 
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
-    """Whether lists were made for a reassignment: by this command, or for these copies by Kafka's tool."""
+    """Whether the lists belong to a reassignment: set by this command, or by Kafka's tool for these moves."""
     return lists.is_marked or (
         bool(copies)
         and all(
@@ -49,7 +49,7 @@ def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
 
 
 def set_rate(client: Client, copies: Copies, rate: int) -> None:
-    """Lets each broker that takes part copy so many bytes a second."""
+    """Limits each participating broker to `rate` bytes per second."""
     copies = {partition: both for partition, both in copies.items() if both[1]}
     topics = {partition.topic for partition in copies}
     there = client.retry(client.view).nodes
@@ -66,7 +66,7 @@ def set_rate(client: Client, copies: Copies, rate: int) -> None:
 
 
 def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int]) -> None:
-    """Raises ClientError if somebody has set a throttle there already: it would be lost."""
+    """Raises ClientError if another throttle is already set, since it would be overwritten."""
     kind, name, keys = "", "", RATES
     for topic in _lists(client, topics):
         kind, name, keys = "topic", topic, REPLICAS
@@ -83,9 +83,10 @@ def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int])
 
 
 def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> list[int]:
-    """Takes away the throttles of reassignments that are over, and returns the brokers that are away and keep theirs.
+    """Removes the throttles of finished reassignments, and returns the offline brokers, which keep theirs.
 
-    `moving` are the partitions that still move, and `ended` those that no longer do, as far as the caller knows."""
+    `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished.
+    """
     there = client.retry(client.view).nodes.keys()
     topics, brokers = _unneeded_throttles(client, moving, ended)
     if not brokers <= there:
@@ -93,7 +94,7 @@ def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> li
         topics, brokers = _unneeded_throttles(client, moving, ended)
     for broker in sorted(brokers & there):
         alter_configs(client, Resource(BROKER, str(broker)), {}, RATES)
-    for topic in topics:  # Last, as the lists tell which brokers have a rate.
+    for topic in topics:  # The lists go last, because they identify the brokers that have a rate.
         alter_configs(client, Resource(TOPIC, topic), {}, REPLICAS)
     return sorted(brokers - there)
 
@@ -101,7 +102,7 @@ def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> li
 def _unneeded_throttles(
     client: Client, moving: Collection[TopicPartition], ended: Copies
 ) -> tuple[list[str], set[int]]:
-    """Returns the topics and the brokers whose throttles nobody needs any more."""
+    """Returns the topics and brokers whose throttles are no longer needed."""
     busy = {partition.topic for partition in moving}
     topics: list[str] = []
     brokers: set[int] = set()
@@ -114,7 +115,7 @@ def _unneeded_throttles(
 
 
 def why_left(broker: int) -> str:
-    """Returns what to tell of a broker that keeps its throttle."""
+    """Returns the message about a broker that keeps its throttle."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
     return f"it is away, and keeps its throttle. Remove that once it is back: {unset}"
 
