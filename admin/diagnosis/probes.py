@@ -20,13 +20,13 @@ from client.credentials.errors import AuthenticationError
 from client.credentials.host_names import bare_host
 from client.credentials.outgoing import OPEN, OVER_SASL, OVER_TLS, Outgoing
 from client.settings import Settings
+from protocol.apis import METADATA
 from protocol.messages.metadata import MetadataRequest
 from protocol.schema import UnsupportedVersionError
 
 AT_ONCE: Final = 16
 STEP_S: Final = 3.0
 """The timeout of one step: a connection or a response."""
-_METADATA: Final = 3
 
 
 def probe_all(addresses: Sequence[Address], settings: Settings) -> dict[Address, Probe]:
@@ -72,7 +72,7 @@ def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
     except (OSError, UnsupportedVersionError) as error:
         return _Attempt(error=error)
     try:
-        if not connection.knows(_METADATA):
+        if not connection.knows(METADATA):
             return _Attempt(agreed=True, is_controller=True)
         connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
         return _Attempt(agreed=True)

@@ -14,10 +14,11 @@ from typing import Final
 from broker.cluster.envelope import is_of_follower, read_response, wrap
 from broker.environment.environment import Clock, Random
 from broker.environment.time_slicing import result_of
-from broker.network.peer import VOTE, Peer, PeerSettings, TooManyWaiting
+from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
 from client.credentials.outgoing import OPEN, Outgoing
+from protocol.apis import VOTE
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.messages.broker_registration import BrokerRegistrationRequest
@@ -85,7 +86,7 @@ class ControllerPeers:
             return await self._peer(purpose).send(request, version=version)
         except UnsupportedVersionError as error:
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION, str(error)) from None
-        except TooManyWaiting as error:
+        except TooManyPendingRequestsError as error:
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from None
 
     def _peer(self, purpose: ConnectionPurpose) -> Peer:

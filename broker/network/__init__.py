@@ -1,6 +1,5 @@
 """Listeners and connections (`server/`), and connections to other nodes (`peer.py`).
 
-Errors between nodes repeat many times a second. Callers report each one to `raft/peer_errors.py`, which logs an error
-once it lasts, then once a minute, and when it is over. A pause follows every refusal, and each pause is longer than the
-last.
+Errors between nodes repeat many times per second. Callers report each one to `raft/peer_errors.py`, which logs an error
+when it persists, then once a minute, and when it ends. Retries use exponential backoff.
 """

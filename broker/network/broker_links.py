@@ -1,6 +1,6 @@
-"""Connections that a broker has to others on behalf of transactions and share groups.
+"""Connections between brokers for transactions and share groups.
 
-Counterpart: NetworkUtils.buildNetworkClient, as AddPartitionsToTxnManager and TransactionMarkerChannelManager have it.
+Counterpart: NetworkUtils.buildNetworkClient, as used by AddPartitionsToTxnManager and TransactionMarkerChannelManager.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from broker.metadata.registrations import Endpoint
 from broker.network.reachability import OnAttempt
 from client.credentials.outgoing import OPEN, Outgoing
 from config.node_config import NodeConfig
+from protocol.apis import PRODUCE
 
 if TYPE_CHECKING:
     from broker.network.peer import Peer
@@ -40,7 +41,7 @@ class BrokerLinks:
         self._on_attempt = on_attempt
 
     def connect(self, endpoint: Endpoint) -> Peer:
-        from broker.network.peer import PRODUCE, Peer, PeerSettings
+        from broker.network.peer import Peer, PeerSettings
 
         settings = PeerSettings(
             client_id=self._client_id,
@@ -61,7 +62,7 @@ def to_coordinators(
     on_attempt: OnAttempt | None = None,
     security: Outgoing = OPEN,
 ) -> BrokerLinks:
-    """Links to the brokers that coordinate transactions. They are told which partitions take part."""
+    """Connections to transaction coordinators, for AddPartitionsToTxn."""
     return BrokerLinks(f"AddPartitionsToTxnManager-{config.node_id}", config, clock, random, on_attempt, security)
 
 
@@ -72,14 +73,14 @@ def for_markers(
     on_attempt: OnAttempt | None = None,
     security: Outgoing = OPEN,
 ) -> BrokerLinks:
-    """Links to the brokers that lead partitions. The coordinator has them end its transactions there."""
+    """Connections to partition leaders, for WriteTxnMarkers."""
     return BrokerLinks(f"broker-{config.node_id}-txn-marker-sender", config, clock, random, on_attempt, security)
 
 
 def for_share_groups(
     config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
 ) -> BrokerLinks:
-    """Links to share coordinators, and to the leaders whose end offsets give the lag of a share group."""
+    """Connections to share coordinators, and to the leaders whose end offsets give the lag of a share group."""
     client_id = f"broker-{config.node_id}-share-groups"
     return BrokerLinks(client_id, config, clock, random, on_attempt, security, SHARE_REQUESTS_IN_FLIGHT)
 
@@ -87,5 +88,5 @@ def for_share_groups(
 def for_dead_letters(
     config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
 ) -> BrokerLinks:
-    """Links to the brokers that lead the dead letter topics of share groups."""
+    """Connections to the brokers that lead the dead letter topics of share groups."""
     return BrokerLinks(f"broker-{config.node_id}-dead-letters", config, clock, random, on_attempt, security)

@@ -1,8 +1,8 @@
-"""Raft's requests to the other members of the quorum: a connection to each address, opened when it is first needed.
+"""Sends Raft's requests to the other quorum members, with one lazily opened connection per address.
 
-Raft itself has at most one request under way to a member, and a back-off of its own after a failure; what is left for
-here are connections and versions. Members come and go, so the connections are kept in the order of their use and the
-oldest goes when there are too many. Counterpart: KafkaNetworkChannel.
+Raft has at most one request in flight per member and its own backoff, so this module handles only connections and
+versions. Membership changes, so the least recently used connection is closed when there are too many. Counterpart:
+KafkaNetworkChannel.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.reachability import OnAttempt
 from broker.network.traffic import Traffic
 from client.credentials.outgoing import OPEN, Outgoing
+from protocol.apis import VOTE
 from protocol.schema import Message
 from raft.voters import Node
 
@@ -63,7 +64,7 @@ class RaftTransport:
         return peer
 
     def _new_peer(self, host: str, port: int) -> Peer:
-        from broker.network.peer import VOTE, Peer, PeerSettings  # a quorum of one never needs it
+        from broker.network.peer import Peer, PeerSettings  # a quorum of one never needs it
 
         settings = PeerSettings(
             client_id=f"raft-client-{self._node_id}",

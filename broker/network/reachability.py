@@ -1,6 +1,6 @@
-"""Whom this node cannot reach, told by address and node id, with the cause in plain words.
+"""Logs unreachable nodes, with their address, their id and the cause.
 
-Every attempt of a `Peer` to connect is reported here, whatever it is for; `raft/peer_errors.py` counts and tells.
+Every connection attempt of a `Peer` is reported here; `raft/peer_errors.py` limits the logging.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Node, VoterSet
 
 OnAttempt = Callable[[str, int, BaseException | None], None]
-"""(host, port, why it failed or None): an attempt to connect has ended."""
+"""Called with (host, port, error or None) after a connection attempt."""
 
 _NO_ROUTE: Final = frozenset({errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN})
 

@@ -1,5 +1,5 @@
-"""Sockets that are bound before they accept: a node must know its ports before it can say where it is, and must not
-be reachable before it can answer."""
+"""Binds sockets before they listen: a node must know its ports to register, but must not be reachable until it can
+serve requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DESCRIPTORS_FOR_FILES: Final = 4096
 DESCRIPTORS_FOR_THE_REST: Final = 64
 
 FREE_PORT_TRIES: Final = 16
-ANSWER_DEADLINE_S: Final = 1.0
+PROBE_TIMEOUT_S: Final = 1.0
 
 _logger = logging.getLogger("broker.node.node")
 _Address = tuple[int, tuple[Any, ...]]
@@ -32,25 +32,26 @@ _LOOPBACK = "127.0.0.1"
 
 
 def bind_all(host: str | None, port: int) -> list[socket.socket]:
-    """Returns bound TCP sockets that do not listen yet, all at one port.
+    """Returns bound TCP sockets on one port, which do not listen yet.
 
-    With None for the host they are bound to every interface, of both address families where the host has both. Port 0
-    stands for a free one. A name stands for all its addresses, since clients try one after the other.
+    A host of None binds every interface, in both address families if available. Port 0 picks a free port. A name binds
+    all its addresses, because clients try each in turn.
 
-    The port has to be free where Apache Kafka would listen: at the first IPv4 address, if there is one. Else an OSError
-    names the address. Other addresses may be missing: /etc/hosts often has ::1 where the system has no IPv6."""
+    The port must be free where Apache Kafka would listen, which is the first IPv4 address if there is one; otherwise an
+    OSError names the address. Other addresses may be unavailable: /etc/hosts often lists ::1 on a system without IPv6.
+    """
     if host in (None, "", _ANY_V4):
         try:
             return [_bind_everywhere(port)]
         except OSError as error:
-            raise _refused(error, host, port) from error
+            raise _listen_error(error, host, port) from error
     assert host is not None
     addresses = _addresses(host, port)
     for _ in range(FREE_PORT_TRIES):
         bound, taken = _bind_addresses(host, port, addresses)
         if port or not taken:
             break
-        close_all(bound)  # A free port was wanted, and this one is free at some of the addresses only.
+        close_all(bound)  # The chosen port is free on only some of the addresses, so try another.
     else:
         raise OSError(errno.EADDRINUSE, f"cannot listen on {host}:{port}: no port is free at all of its addresses")
     for address in taken:
@@ -68,16 +69,17 @@ def bind(host: str | None, port: int) -> socket.socket:
 
 
 def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
-    """Has the kernel take connections at sockets of `bind_all`.
+    """Starts listening on the sockets from `bind_all`.
 
-    Until then another program can bind the same port, and the first that listens has it. The others get the OSError of
-    `bind_all`; uvloop would say nothing, and close their sockets."""
+    Until then another program can bind the same port, and the first to listen wins. The loser gets the same OSError as
+    from `bind_all`; uvloop would close the sockets silently.
+    """
     for each in sockets:
         try:
             each.listen(backlog)
         except OSError as error:
             host, port = each.getsockname()[:2]
-            raise _refused(error, host, port) from error
+            raise _listen_error(error, host, port) from error
 
 
 def close_all(sockets: Iterable[socket.socket]) -> None:
@@ -86,7 +88,7 @@ def close_all(sockets: Iterable[socket.socket]) -> None:
 
 
 def is_for_own_host_only(host: str | None, sockets: Iterable[socket.socket]) -> bool:
-    """Tells whether a name leads to this host alone without saying so. Debian gives a host's own name to 127.0.1.1."""
+    """Whether a name unexpectedly resolves only to loopback. Debian maps the host name to 127.0.1.1."""
     if host is None or "localhost" in host.lower() or _is_address(host):
         return False
     return all(_is_address(str(each.getsockname()[0]), loopback=True) for each in sockets)
@@ -100,13 +102,13 @@ def _is_address(text: str, *, loopback: bool = False) -> bool:
 
 
 def _addresses(host: str, port: int) -> list[_Address]:
-    # As text, Python would load its tables of international names even for an address.
+    # With a str, Python would load its IDNA tables even for a literal address.
     name = host.encode() if host.isascii() else host
     try:
         found = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except OSError as error:
-        raise _refused(error, host, port) from error
-    # /etc/hosts may have a line for each of a host's names, and so an address more than once.
+        raise _listen_error(error, host, port) from error
+    # /etc/hosts may list an address more than once, with a line for each name.
     addresses = dict.fromkeys((family, address) for family, _, _, _, address in found)
     return sorted(addresses, key=lambda each: each[0] != socket.AF_INET)
 
@@ -120,14 +122,14 @@ def _bind_addresses(host: str, port: int, addresses: Sequence[_Address]) -> tupl
             bound.append(_bind(family, (address[0], port, *address[2:])))
         except OSError as error:
             if not bound:
-                raise _refused(error, host, port) from error
+                raise _listen_error(error, host, port) from error
             if error.errno == errno.EADDRINUSE:
                 taken.append(str(address[0]))
         port = port or int(bound[0].getsockname()[1])
     return bound, taken
 
 
-def _refused(error: OSError, host: str | None, port: int) -> OSError:
+def _listen_error(error: OSError, host: str | None, port: int) -> OSError:
     return OSError(error.errno, f"cannot listen on {host or '*'}:{port}: {error.strerror}")
 
 
@@ -140,18 +142,18 @@ def _bind_everywhere(port: int) -> socket.socket:
     return _bind(socket.AF_INET, (_ANY_V4, port))
 
 
-def _is_served(host: str, port: int) -> bool:
-    """Tells whether a program listens at a port of this host."""
+def _has_listener(host: str, port: int) -> bool:
+    """Whether a program listens on a local port."""
     host = _LOOPBACK if host in (_ANY_V4, _DUAL_STACK) else host
-    with suppress(OSError), socket.create_connection((host, port), ANSWER_DEADLINE_S, (host, 0)) as found:
-        return bool(found.getsockname() != found.getpeername())  # A socket may reach itself.
+    with suppress(OSError), socket.create_connection((host, port), PROBE_TIMEOUT_S, (host, 0)) as found:
+        return bool(found.getsockname() != found.getpeername())  # A socket can connect to itself.
     return False
 
 
 def _bind(family: int, address: tuple[Any, ...], *, dual_stack: bool = False) -> socket.socket:
-    # macOS lets one program listen at 127.0.0.1 while another, Docker for one, does at all addresses, and takes clients
-    # away from that.
-    if sys.platform == "darwin" and address[1] and _is_served(*address[:2]):
+    # macOS lets us listen on 127.0.0.1 while another program, such as Docker, listens on all addresses; we would take
+    # its clients.
+    if sys.platform == "darwin" and address[1] and _has_listener(*address[:2]):
         raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
     bound = socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -180,37 +182,38 @@ def raise_descriptor_limit() -> int:
 
 
 def connections_max(descriptors: int) -> int:
-    """Returns how many of the descriptors connections may take. A bounded number is kept for files."""
+    """Returns how many descriptors connections may use. A bounded number is reserved for files."""
     return descriptors - min(DESCRIPTORS_FOR_FILES, descriptors // 2)
 
 
 def segment_files_max(descriptors: int) -> int:
-    """Returns how many of the descriptors the segments of all logs may keep.
+    """Returns how many descriptors log segments may keep open.
 
-    The others are for connections, and for files that are open for a moment or once a process."""
+    The rest is for connections, short-lived files and per-process files.
+    """
     return max(descriptors // 2 - DESCRIPTORS_FOR_THE_REST, 16)
 
 
 def address_of(peer: str) -> str:
-    """Returns a peer's address as others write it.
+    """Returns a peer's address in canonical form.
 
-    A socket for both address families sees IPv4 peers as mapped addresses, and a link-local address has its interface
-    behind it."""
+    A dual-stack socket reports IPv4 peers as mapped addresses, and a link-local address has an interface suffix.
+    """
     return peer.removeprefix("::ffff:").partition("%")[0]
 
 
 def addresses_of(host: str, *, only_literal: bool = False) -> frozenset[str]:
-    """Returns all addresses of a host, as `address_of` writes them.
+    """Returns all addresses of a host, in the format of `address_of`.
 
-    Raises OSError if there are none. With `only_literal` it does so for names, too, which would have to be looked
-    up."""
+    Raises OSError if there are none, or if `only_literal` is set and the host is a name.
+    """
     flags = socket.AI_NUMERICHOST if only_literal else 0
     found = socket.getaddrinfo(host.encode() if host.isascii() else host, None, type=socket.SOCK_STREAM, flags=flags)
     return frozenset(address_of(str(each[4][0])) for each in found)
 
 
 def may_be_host(text: str) -> bool:
-    """Whether the text is an address, or might be the name of a host. No name server is asked."""
+    """Whether the text is an address or a plausible host name, without a DNS lookup."""
     if _HOST_NAME.fullmatch(text) is not None:
         return True
     try:

@@ -235,13 +235,13 @@ class QuorumMember:
 
 
 async def _is_refused(host: str, port: int, timeout_s: float) -> bool:
-    from broker.network.connecting import is_refused  # a node by itself never needs it
+    from broker.network.connector import is_refused  # a node by itself never needs it
 
     return await is_refused(host, port, timeout_s)
 
 
 async def _accepts(host: str, port: int, timeout_s: float) -> bool | None:
-    from broker.network.connecting import accepts
+    from broker.network.connector import accepts
 
     return await accepts(host, port, timeout_s)
 

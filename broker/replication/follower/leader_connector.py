@@ -13,6 +13,7 @@ from broker.network.reachability import OnAttempt
 from broker.replication.follower.fetchers import FetchSettings
 from client.credentials.outgoing import OPEN, Outgoing
 from config.node_config import NodeConfig
+from protocol.apis import PRODUCE
 
 if TYPE_CHECKING:
     from broker.network.peer import Peer
@@ -39,7 +40,7 @@ class LeaderConnector:
         self._on_attempt = on_attempt
 
     def connect(self, endpoint: Endpoint, client_id: str) -> Peer:
-        from broker.network.peer import PRODUCE, Peer, PeerSettings
+        from broker.network.peer import Peer, PeerSettings
 
         config = self._config
         settings = PeerSettings(

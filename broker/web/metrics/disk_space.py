@@ -19,19 +19,21 @@ class DiskSpace:
     def __init__(self, directories: LogDirectories, executor: Executor) -> None:
         self._directories = directories
         self._executor = executor
-        self._asked: dict[str, asyncio.Future[Space]] = {}
+        self._pending: dict[str, asyncio.Future[Space]] = {}
 
     async def of(self, paths: Iterable[str]) -> dict[str, Space]:
         """Returns the space of the directories whose disks respond. A disk with a pending query is not queried
         again."""
         for path in paths:
-            requested = self._asked.get(path)
+            requested = self._pending.get(path)
             if requested is None or requested.done():
                 lane = self._executor.lane(f"{path}:space")
-                self._asked[path] = lane.run(self._directories.disk_usage, path)
-        if self._asked:
-            await asyncio.wait(self._asked.values(), timeout=PATIENCE_S)
+                self._pending[path] = lane.run(self._directories.disk_usage, path)
+        if self._pending:
+            await asyncio.wait(self._pending.values(), timeout=PATIENCE_S)
         completed = {
-            path: requested for path, requested in self._asked.items() if requested.done() and not requested.cancelled()
+            path: requested
+            for path, requested in self._pending.items()
+            if requested.done() and not requested.cancelled()
         }
         return {path: requested.result() for path, requested in completed.items() if requested.exception() is None}

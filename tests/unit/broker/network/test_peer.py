@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from broker.environment.environment import SystemClock, SystemRandom
-from broker.network.peer import Peer, PeerSettings, TooManyWaiting
+from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.sockets import bind
 from broker.security.listener_security import ListenerSecurity
 from client.credentials.outgoing import Outgoing
@@ -162,7 +162,7 @@ async def test_requests_overlap_up_to_the_limit_and_are_answered_in_order(server
     async with peer_of(server, SETTINGS._replace(in_flight_max=3, waiting_max=5)) as peer:
         asked = [asyncio.ensure_future(ask(peer, number)) for number in range(5)]
         await until(lambda: len(server.seen) == 3)
-        with pytest.raises(TooManyWaiting):
+        with pytest.raises(TooManyPendingRequestsError):
             await ask(peer)
         server.answer = lambda request: HeartbeatResponse()
         assert len(server.seen) == 3, "the others wait for their turn"

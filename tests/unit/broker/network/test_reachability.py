@@ -13,9 +13,10 @@ import pytest
 
 from broker.environment.environment import SystemClock, SystemRandom
 from broker.metadata.image import MetadataImage
-from broker.network.peer import PRODUCE, VOTE, Peer, PeerSettings
+from broker.network.peer import Peer, PeerSettings
 from broker.network.reachability import Reachability, cause_of
 from broker.network.sockets import bind
+from protocol.apis import PRODUCE, VOTE
 from protocol.messages.heartbeat import HeartbeatRequest
 from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet

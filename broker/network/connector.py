@@ -1,6 +1,6 @@
-"""Opens connections. Of a host's several errors it raises the one that says most: that an address refused.
+"""Opens outgoing connections. If all addresses of a host fail, it prefers to report a refused connection.
 
-Counterpart: ClusterConnectionStates, which goes through a host's addresses in turn (KIP-302).
+Counterpart: ClusterConnectionStates, which tries a host's addresses in turn (KIP-302).
 """
 
 from __future__ import annotations
@@ -17,16 +17,17 @@ P = TypeVar("P", bound=asyncio.BaseProtocol)
 
 
 async def connect(make: Callable[[], P], host: str, port: int) -> P:
-    """Opens a connection, with keepalive, for a firewall may forget a connection that is silent.
+    """Opens a connection with TCP keepalive, because firewalls drop idle connections.
 
-    Raises ConnectionRefusedError where a machine answered that there is no such listener, else some other OSError."""
+    Raises ConnectionRefusedError if the host has no such listener, and another OSError for other failures.
+    """
     loop = asyncio.get_running_loop()
     failures: list[OSError] = []
     for address in await _addresses(host):
         try:
             transport, protocol = await loop.create_connection(make, address, port)
             opened = transport.get_extra_info("socket")
-            if opened is not None:  # A simulated one has none.
+            if opened is not None:  # A simulated connection has no socket.
                 opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             return protocol
         except OSError as error:
@@ -44,12 +45,12 @@ async def _addresses(host: str) -> list[str]:
 
 
 async def is_refused(host: str, port: int, timeout_s: float) -> bool:
-    """Tells whether it is certain that nobody listens there. No answer at all is no certainty."""
+    """Whether it is certain that nothing listens at the address. A timeout is not enough."""
     return await accepts(host, port, timeout_s) is False
 
 
 async def accepts(host: str, port: int, timeout_s: float) -> bool | None:
-    """Tells whether somebody listens there, or None where nothing tells."""
+    """Whether something listens at the address; None if that is unknown."""
     try:
         async with asyncio.timeout(timeout_s):
             protocol = await connect(_HangUp, host, port)

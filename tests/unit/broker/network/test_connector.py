@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from broker.network.connecting import connect, is_refused
+from broker.network.connector import connect, is_refused
 from broker.network.sockets import bind
 from tests.support.dns import fake_dns
 
