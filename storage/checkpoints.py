@@ -176,7 +176,7 @@ def _lines(text: str) -> list[str]:
 
 def _integer(text: str) -> int:
     if not re.fullmatch(r"[+-]?[0-9]{1,19}", text):
-        raise DecodeError(f"{text[:40]!r} is no number")
+        raise DecodeError(f"{text[:40]!r} is not a number")
     return int(text)
 
 
@@ -184,7 +184,7 @@ def _text(data: bytes) -> str:
     try:
         return data.decode()
     except UnicodeDecodeError:
-        raise DecodeError(f"{data[:40]!r} is no text") from None
+        raise DecodeError(f"{data[:40]!r} is not text") from None
 
 
 def _escape(value: str) -> str:

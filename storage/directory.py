@@ -272,7 +272,7 @@ class LogDirectories:
                 continue
             name = parse_name(entry)
             if name is None:
-                logger.warning("%s is no log; it is ignored", path)
+                logger.warning("%s is not a log; it is ignored", path)
             elif name.topic_partition.topic == METADATA_TOPIC_NAME:
                 continue
             elif name.kind is DirectoryKind.DELETE:

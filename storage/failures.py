@@ -47,18 +47,18 @@ def explain(error: OSError, where: str) -> str:
                 f"{shlex.quote(where)}`"
             )
         case errno.EROFS:
-            cure = f"{where} is mounted for reading only: mount it for writing, or choose another directory in log.dirs"
+            cure = f"{where} is mounted read-only: mount it read-write, or choose another directory in log.dirs"
         case errno.ENOSPC | errno.EDQUOT:
-            cure = f"make room on the disk of {where}"
+            cure = f"free up space on the disk of {where}"
         case errno.EMFILE:
-            cure = "let this process open more files, with `ulimit -n`, or LimitNOFILE= in a unit of systemd"
+            cure = "let this process open more files, with `ulimit -n`, or LimitNOFILE= in a systemd unit"
         case errno.ENOLCK | errno.ENOTSUP | errno.EOPNOTSUPP | errno.ENOSYS:
             cure = (
                 f"the file system of {where} lacks functions that a log needs (locks, fsync): choose one on a "
                 "local disk"
             )
         case errno.EIO:
-            cure = f"the disk of {where} fails, see the log of the kernel (`dmesg`)"
+            cure = f"the disk of {where} fails, see the kernel log (`dmesg`)"
         case _:
             return str(error)
     return f"{error}; {cure}"

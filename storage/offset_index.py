@@ -40,7 +40,7 @@ class OffsetIndex:
         """Read an index. Raises CorruptIndex unless the entries can belong to a log of `log_bytes`; a crash may leave
         zeros, for example."""
         if len(data) % ENTRY_BYTES:
-            raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
+            raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         if data and not any(data):
             raise CorruptIndexError("it holds nothing but zeros")
         values = array("i", data)

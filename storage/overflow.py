@@ -43,11 +43,11 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
     try:
         pieces = _pieces(source, base_offset, path)
     except ApiError as error:
-        logger.warning("not looking for offsets that lie too far apart: %s", error)  # recovery will cut it off
+        logger.warning("not looking for offsets that are too far apart: %s", error)  # recovery will cut it off
         return []
     if len(pieces) == 1:
         return []
-    logger.warning("%s: its offsets lie too far apart, splitting it into %d segments", path, len(pieces))
+    logger.warning("%s: its offsets are too far apart, splitting it into %d segments", path, len(pieces))
     for piece_offset, start, end in pieces:
         _copy(files, source, f"{directory}/{file_name(piece_offset, LOG)}{CLEANED}", start, end)
     swaps = []

@@ -36,7 +36,7 @@ class TimeIndex:
     def decode(cls, base_offset: int, data: bytes) -> TimeIndex:
         """Read an index. Raises CorruptIndex if these cannot be the entries of any segment."""
         if len(data) % ENTRY_BYTES:
-            raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
+            raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         words = array("i", data)
         if sys.byteorder == "little":
             words.byteswap()

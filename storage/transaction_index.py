@@ -45,7 +45,7 @@ class AbortedTransaction(NamedTuple):
 def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
     """Read the entries of the index of the segment at `base_offset`. Raises CorruptIndex if they cannot be that."""
     if len(data) % ENTRY_BYTES:
-        raise CorruptIndexError(f"{len(data)} bytes are no whole number of entries")
+        raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
     entries = []
     last_offset = base_offset - 1
     for version, *fields in ENTRY.iter_unpack(data):

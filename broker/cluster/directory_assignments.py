@@ -39,7 +39,7 @@ class DirectoryAssignments:
         self._controller = controller
         self._pending: dict[tuple[Uuid, int], Uuid] = {}
         self._retry = RetryBackoff(
-            logger, "telling the controller the directories of replicas", first_s=RETRY_S, longest_s=RETRY_S
+            logger, "reporting replica directories to the controller", first_s=RETRY_S, longest_s=RETRY_S
         )
         self._task: asyncio.Task[None] | None = None
         self._is_supported = False

@@ -99,7 +99,9 @@ def read_response(envelope: EnvelopeResponse, request: Message, version: int) ->
         _, position = decode_prefix(ResponseHeader, response_header_version(key, version), envelope.response_data, 0)
         return (yield from decode_in_steps(response_class(key), version, envelope.response_data, position))
     except DecodeError as error:
-        raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, f"the controller's answer cannot be read: {error}") from None
+        raise ApiError(
+            ErrorCode.UNKNOWN_SERVER_ERROR, f"the controller's response cannot be decoded: {error}"
+        ) from None
 
 
 def is_of_follower(response: Message) -> bool:

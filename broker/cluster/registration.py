@@ -187,7 +187,7 @@ class BrokerLifecycle:
             ends = (self._may_stop,) if nobody_left is None else (self._may_stop, nobody_left)
             ended, _ = await asyncio.wait(ends, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             if nobody_left in ended:
-                logger.info("The other controllers have stopped: this one hands over to none.")
+                logger.info("The other controllers have stopped: there is none to hand over to.")
             elif not ended:
                 logger.warning(
                     "The controller did not move the leaders of this broker within %.1f s; the broker stops "

@@ -80,7 +80,7 @@ def delete_acls(view: ControllerView, request: DeleteAclsRequest) -> Steps[Contr
             DeleteAclsResponse.DeleteAclsMatchingAcl(error_message=None, **acl._asdict()) for _, acl in found
         ]
     if len(removed) > MAX_RECORDS_PER_USER_OPERATION:
-        problem = f"The filters fit {len(removed)} ACLs; {MAX_RECORDS_PER_USER_OPERATION} may be removed at once."
+        problem = f"The filters match {len(removed)} ACLs; {MAX_RECORDS_PER_USER_OPERATION} may be removed at once."
         raise ApiError(ErrorCode.INVALID_REQUEST, problem)
     records: list[VersionedRecord] = [(RemoveAccessControlEntryRecord(id=acl_id), 0) for acl_id in removed]
     return ControllerResult(records, response, is_atomic=True)
@@ -117,7 +117,7 @@ def _check_network(host: str, metadata_version: MetadataVersion) -> None:
     try:
         parse_network(host)
     except ValueError as error:
-        problem = f"'{host}' is no network, which has the form 10.1.0.0/16 or 2001:db8::/32: {error}."
+        problem = f"'{host}' is not a network of the form 10.1.0.0/16 or 2001:db8::/32: {error}."
         raise ApiError(ErrorCode.INVALID_REQUEST, problem) from None
 
 
@@ -135,7 +135,7 @@ def _problem_with(acl: Acl) -> str | None:
     if acl.permission_type not in _PERMISSIONS:
         return f"There is no permission {acl.permission_type}."
     if ":" not in acl.principal:
-        return f"{acl.principal} is no principal, which has the form User:NAME."
+        return f"{acl.principal} is not a principal of the form User:NAME."
     if not acl.host:
         return "The host is empty; * stands for all."
     return None
@@ -150,5 +150,5 @@ def _filter(asked: DeleteAclsRequest.DeleteAclsFilter) -> AclFilter:
         and found.permission_type in frozenset(Permission)
     )
     if not is_known:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "The filter asks for something of an unknown kind.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The filter contains an unknown value.")
     return found

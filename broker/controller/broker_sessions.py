@@ -168,7 +168,7 @@ class BrokerSessions:
         if len(records) < PARTITIONS_AT_ONCE:
             records, reason = (yield from brokers.fencing_records(view, broker)), f"broker {broker.id} is fenced"
         else:
-            reason = f"partitions go on without broker {broker.id}"
+            reason = f"the ISR shrinks to exclude broker {broker.id}"
         yield from self._controller.append(ControllerResult(records, None), reason)
         self._controller.do(self._leave(incarnation))
 

@@ -17,7 +17,7 @@ def register_controller(
     view: ControllerView, request: ControllerRegistrationRequest
 ) -> ControllerResult[ControllerRegistrationResponse]:
     if not view.image.features.metadata_version.is_controller_registration_supported:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not know controller registrations.")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not support controller registration.")
     record = RegisterControllerRecord(
         controller_id=request.controller_id,
         incarnation_id=request.incarnation_id,

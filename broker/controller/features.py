@@ -105,7 +105,7 @@ def _check_level(
     view: ControllerView, context: FeatureContext, name: str, level: int, current: int, upgrade_type: int
 ) -> None:
     if upgrade_type not in (*UpgradeType,):
-        raise _invalid(name, level, f"{upgrade_type} is no kind of upgrade.")
+        raise _invalid(name, level, f"{upgrade_type} is not a valid upgrade type.")
     if name not in FEATURES and name != METADATA_VERSION:
         raise _invalid(name, level, "There is no such feature.")
     if level < 0:
@@ -116,9 +116,9 @@ def _check_level(
             what = f"serves {range_} only" if range_.max > 0 else "does not serve this feature"
             raise _invalid(name, level, f"{who} {what}.")
     if level < current and upgrade_type == UpgradeType.UPGRADE:
-        raise _invalid(name, level, f"That is a downgrade from {current}, which must be asked for as one.")
+        raise _invalid(name, level, f"That is a downgrade from {current}, which must be requested explicitly.")
     if level > current and upgrade_type != UpgradeType.UPGRADE:
-        raise _invalid(name, level, f"That is no downgrade: the level is {current}.")
+        raise _invalid(name, level, f"That is not a downgrade: the level is {current}.")
     release = view.image.configs.of_cluster().get(COMPATIBLE_RELEASE)
     if release is not None and level > current and name not in (METADATA_VERSION, KRAFT_VERSION):
         raise _invalid(

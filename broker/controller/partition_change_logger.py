@@ -211,7 +211,7 @@ def reason_of(request: Message) -> str:
         case AlterPartitionReassignmentsRequest():
             return "its replicas are reassigned"
         case ElectLeadersRequest():
-            return "an election was asked for"
+            return "an election was requested"
         case _:
             return f"by {type(request).__name__}"
 

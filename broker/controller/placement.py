@@ -47,7 +47,9 @@ class ReplicaPlacer:
         INVALID_REPLICATION_FACTOR if they cannot be placed."""
         racks = self._racks
         if replication_factor <= 0:
-            raise ApiError(ErrorCode.INVALID_REPLICATION_FACTOR, f"{replication_factor} is no replication factor.")
+            raise ApiError(
+                ErrorCode.INVALID_REPLICATION_FACTOR, f"{replication_factor} is not a valid replication factor."
+            )
         if racks is None:
             raise ApiError(
                 ErrorCode.INVALID_REPLICATION_FACTOR,

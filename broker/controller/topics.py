@@ -121,7 +121,7 @@ def _create_topic(
 
 
 def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] | None) -> None:
-    """`folders` has the topics by the folders of their logs, where the file system ignores letter case."""
+    """`folders` has the topics by the folders of their logs, where the file system is case-insensitive."""
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")
     existing = view.image.topics.by_name
@@ -141,7 +141,7 @@ def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] 
         raise ApiError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
             f"The topic '{name}' would share folders with the topic '{neighbour}': the file system of node "
-            f"{view.settings.node_id} ignores letter case.",
+            f"{view.settings.node_id} is case-insensitive.",
         )
 
 
@@ -162,7 +162,7 @@ def _manual_partitions(
     if topic.replication_factor != BROKER_DEFAULT or topic.num_partitions != BROKER_DEFAULT:
         raise ApiError(
             ErrorCode.INVALID_REQUEST,
-            "With replicas assigned by hand, the replication factor and the number of partitions must be -1.",
+            "With a manual replica assignment, the replication factor and the number of partitions must be -1.",
         )
     by_index: dict[int, PartitionRegistration] = {}
     replication_factor: int | None = None
@@ -237,7 +237,8 @@ def _place(
         partition = _new_partition(view, replicas)
         if partition is None:
             raise ApiError(
-                ErrorCode.INVALID_REPLICATION_FACTOR, "All brokers are fenced or shutting down: nobody can lead."
+                ErrorCode.INVALID_REPLICATION_FACTOR,
+                "All brokers are fenced or shutting down, so none can be the leader.",
             )
         partitions.append(partition)
         yield
@@ -316,7 +317,7 @@ def delete_topics(
     if not view.settings.delete_topic_enable:
         # This error code came with version 3.
         code = ErrorCode.INVALID_REQUEST if version < 3 else ErrorCode.TOPIC_DELETION_DISABLED
-        raise ApiError(code, "Deleting topics is switched off (delete.topic.enable).")
+        raise ApiError(code, "Topic deletion is disabled (delete.topic.enable).")
     wanted = [_TopicReference(name, ZERO_UUID) for name in request.topic_names]
     wanted += [_TopicReference(topic.name, topic.topic_id) for topic in request.topics]
     counts = Counter(wanted)
@@ -404,7 +405,7 @@ def _create_partitions(
     if added < 0:
         raise ApiError(
             ErrorCode.INVALID_PARTITIONS,
-            f"The topic {topic.name} has {present} partition(s), and {request.count} would be no increase.",
+            f"The topic {topic.name} has {present} partition(s), and {request.count} would not be an increase.",
         )
     if request.assignments is not None and len(request.assignments) != added:
         raise ApiError(

@@ -95,7 +95,7 @@ class CompactorProcess:
                 self._process = await self._executor.run(start_child_process, COMMAND, theirs)
             except OSError as error:
                 ours.close()
-                raise CompactorUnavailableError(f"the process for it cannot be started: {error}") from None
+                raise CompactorUnavailableError(f"the compaction process cannot be started: {error}") from None
         self._reader, self._writer = await asyncio.open_unix_connection(sock=ours)
 
     async def report(self) -> Report:
@@ -113,12 +113,10 @@ class CompactorProcess:
         code = await self._executor.run(self._process.wait)
         if code >= 0:
             # It exits by itself only if a dependency is missing.
-            return CompactorUnavailableError(
-                f"the process for it has ended with {code}, and its standard error output says why"
-            )
+            return CompactorUnavailableError(f"the compaction process exited with {code}; see its standard error")
         name = signal.Signals(-code).name
-        hint = ", as the kernel does where memory runs out" if code == -signal.SIGKILL else ""
-        return CompactorDiedError(f"the process that read it was killed by {name}{hint}")
+        hint = ", possibly by the OOM killer" if code == -signal.SIGKILL else ""
+        return CompactorDiedError(f"the compaction process was killed by {name}{hint}")
 
     def limit(self, bytes_per_second: float) -> None:
         if self._writer is not None:

@@ -84,7 +84,7 @@ class DynamicConfig:
         """Warns of values that were stored while the bounds were wider. DescribeConfigs shows them as stored."""
         for name, value in self.layers.capped_in_group(overrides).items():
             logger.warning(
-                "group %s: %s=%s is beyond this node's bounds, so %d counts", group_id, name, overrides[name], value
+                "group %s: %s=%s is beyond this node's bounds, so %d applies", group_id, name, overrides[name], value
             )
 
     def _warn_of_min_isr(self) -> None:

@@ -86,7 +86,7 @@ class SnapshotGenerator:
 
     def _reason(self) -> str | None:
         if self._size_bytes >= self._max_bytes:
-            return f"{self._size_bytes} bytes of log came since the last"
+            return f"{self._size_bytes} bytes of log were written since the last one"
         elapsed_s = self._clock.monotonic() - self._last_s
         if self._max_interval_s > 0 and elapsed_s >= self._max_interval_s:
             return f"the last is {elapsed_s / 60:.0f} minute(s) old"

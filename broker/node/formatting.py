@@ -187,7 +187,7 @@ def _standalone_voter(config: NodeConfig, directory_id: Uuid) -> VoterSet:
         raise FormatError("--standalone is for controllers only.")
     endpoints = config.advertised_controller_listeners
     if not endpoints:
-        raise FormatError("There is no controller listener to be reached on.")
+        raise FormatError("There is no controller listener to advertise.")
     address = Address(endpoints[0].host or "localhost", endpoints[0].port)
     return VoterSet([_voter(config.node_id, address, directory_id, config.controller_listener_names[0])])
 
@@ -197,7 +197,7 @@ def _parse_voters(text: str, listener_name: str) -> VoterSet:
     for entry in text.split(","):
         match = _VOTER.fullmatch(entry.strip())
         if match is None or int(match["port"]) > 0xFFFF:
-            raise FormatError(f"'{entry}' is no initial controller: they are written id@host:port:directory-id.")
+            raise FormatError(f"'{entry}' is not a valid initial controller: the format is id@host:port:directory-id.")
         try:
             directory_id = uuid_from_string(match["directory"])
         except ValueError as error:
@@ -249,7 +249,7 @@ def _parse_features(texts: Sequence[str]) -> dict[str, int]:
     for text in texts:
         name, equals, level = text.partition("=")
         if not equals or not re.fullmatch(r"\s*[0-9]{1,5}\s*", level):
-            raise FormatError(f"'{text}' is not written name=level.")
+            raise FormatError(f"'{text}' is not of the form name=level.")
         levels[name.strip()] = int(level)
     return levels
 

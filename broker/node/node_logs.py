@@ -83,7 +83,7 @@ class NodeLogs:
             elsewhere = directory.file(METADATA_DIRECTORY)
             if directory.path != metadata_log_dir and self.environment.files.is_dir(elsewhere):
                 raise DirectoryError(
-                    f"the metadata log of this node should lie in {metadata_log_dir} (metadata.log.dir, else the first "
+                    f"the metadata log of this node should be in {metadata_log_dir} (metadata.log.dir, else the first "
                     f"of log.dirs), but there is {elsewhere}"
                 )
 
@@ -138,6 +138,6 @@ def _run_jobs(jobs: Sequence[LoadJob | CloseJob]) -> None:
 def _warn_of_file_limit(files: int) -> None:
     _logger.warning(
         "more partitions are in use than this process may keep files open for: %d take turns, which is slower. Let it "
-        "open more files: `ulimit -n` in a shell, LimitNOFILE= in a unit of systemd, --ulimit nofile= for a container",
+        "open more files: `ulimit -n` in a shell, LimitNOFILE= in a systemd unit, --ulimit nofile= for a container",
         files,
     )

@@ -52,7 +52,7 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
     name = source.rpartition("/")[2]
     parsed = parse_file_name(name)
     if parsed is None or parsed.suffix != SUFFIX:
-        raise StartupError(f"barnabas.migrated.metadata = {source}: it is none of `barnabas migrate zookeeper`")
+        raise StartupError(f"barnabas.migrated.metadata = {source}: it was not written by `barnabas migrate zookeeper`")
     if _done_with(files, config.metadata_log_dir) == name:
         return
     directories = [*dict.fromkeys([*config.log_dirs, config.metadata_log_dir])]
@@ -198,7 +198,7 @@ def _write_topic_ids(files: Files, directory: str, topic_ids: Mapping[str, Uuid]
     for log in written:
         files.sync_dir(log)
     if written:
-        logger.info("%s: %d logs have got the ids of their topics", directory, len(written))
+        logger.info("%s: %d logs were given the ids of their topics", directory, len(written))
 
 
 def _install_metadata(

@@ -297,7 +297,7 @@ class Partition:
             return follower
         # If the epochs match, the metadata that made it a replica has simply not arrived here yet.
         code = ErrorCode.NOT_LEADER_OR_FOLLOWER if current_leader_epoch == NO_EPOCH else ErrorCode.UNKNOWN_LEADER_EPOCH
-        raise ApiError(code, f"broker {broker_id} is no replica of {self.topic_partition}")
+        raise ApiError(code, f"broker {broker_id} is not a replica of {self.topic_partition}")
 
     def expanded_isr(
         self, follower: FollowerState, high_watermark: int, is_eligible: IsEligible

@@ -155,7 +155,7 @@ def test_all_stop_at_once_and_start_again(tmp_path: Path) -> None:
         said = {node.id: node.log_text()[offsets[node.id] :] for node in cluster.nodes.values()}
         assert not any("WARNING" in text or "ERROR" in text for text in said.values()), said
         last = cluster.brokers[-1]
-        assert "The other controllers have stopped: this one hands over to none." in said[last.id]
+        assert "The other controllers have stopped: there is none to hand over to." in said[last.id]
 
 
 def test_controllers_and_brokers_apart(tmp_path: Path) -> None:

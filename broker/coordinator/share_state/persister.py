@@ -188,7 +188,7 @@ class StatePersister:
 
             if remote is not None:
                 remote.close()
-            # A coordinator that has fallen silent leaves time to ask its successor.
+            # A coordinator that missed its session timeout leaves time to ask its successor.
             remote = self._remotes[broker_id] = RemoteCoordinator(endpoint, self._connect(endpoint), PATIENCE_S / 2)
         return remote
 

@@ -198,9 +198,9 @@ class _BrokerQueue:
                 question.answer.give({})
         except OSError as error:
             # Another place logs which brokers cannot be reached, and not for each producer.
-            logger.debug("%s could not be asked about transactions: %s", self.endpoint, str(error) or repr(error))
+            logger.debug("%s could not be reached to verify transactions: %s", self.endpoint, str(error) or repr(error))
         except Exception:
-            logger.exception("%s could not be asked about transactions", self.endpoint)
+            logger.exception("%s could not be reached to verify transactions", self.endpoint)
         else:
             assert isinstance(response, AddPartitionsToTxnResponse)
             _complete_requests(response, questions)

@@ -19,7 +19,7 @@ class SupportedOperation(Enum):
 
     VERIFY = "verify"
     """The client has added the partition itself, and does not know TRANSACTION_ABORTABLE."""
-    VERIFY_ABORTABLE = "verify, and tell what can be aborted"
+    VERIFY_ABORTABLE = "verify, and report abortable errors"
     ADD = "add"
     """The client leaves it to the broker to add the partition (transaction version 2)."""
 

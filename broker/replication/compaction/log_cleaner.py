@@ -379,7 +379,7 @@ class LogCleaner:
             failure = self._failures[replica] = _CleanerFailure(error, now_s, self._failures.get(replica))
             what = f"{replica.topic_partition} cannot be compacted, and only grows until it can"
         level = logging.WARNING if failure.is_news else logging.DEBUG
-        logger.log(level, "%s: %s. This is tried again in %d s, and then now and again", what, error, failure.pause_s)
+        logger.log(level, "%s: %s. Retrying in %d s, and then with backoff", what, error, failure.pause_s)
 
     async def _end_idle(self) -> None:
         """Stops compactors that have been idle for long, and forgets dead ones."""

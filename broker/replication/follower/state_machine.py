@@ -163,7 +163,7 @@ class FetchState:
 
 class FetchAction(Enum):
     APPEND = "append the records, and say `appended`"
-    LEFT = "seen to, or none of this partition's business any more"
+    LEFT = "already handled, or no longer relevant to this partition"
 
 
 class FetcherStateMachine:

@@ -124,7 +124,7 @@ class IsrChanges:
                     del self._pending[key]
                 else:
                     refusal = error_code(answer.error_code).name
-        return "no answer for some partitions" if any(key in self._pending for key in batch) else refusal
+        return "no response for some partitions" if any(key in self._pending for key in batch) else refusal
 
     def _handle_response(self, proposal: _Proposal, answer: AlterPartitionResponse.PartitionData) -> bool:
         """Applies the controller's response to one proposal. Returns False if the proposal must be resent."""
@@ -133,7 +133,7 @@ class IsrChanges:
             return True
         if code == ErrorCode.NONE:
             if replica.isr_committed(tuple(answer.isr), answer.partition_epoch):
-                logger.info("%s: in sync are %s", replica.topic_partition, ", ".join(map(str, answer.isr)))
+                logger.info("%s: the ISR is now %s", replica.topic_partition, ", ".join(map(str, answer.isr)))
             replica.advance_high_watermark()
             return True
         if code not in TAKEN_BACK:

@@ -14,9 +14,9 @@ from storage.failures import explain, storage_error
     ("code", "cure"),
     [
         (errno.EACCES, f"`chown -R {os.geteuid()} '/my data'`"),
-        (errno.EROFS, "/my data is mounted for reading only"),
-        (errno.ENOSPC, "make room on the disk of /my data"),
-        (errno.EDQUOT, "make room on the disk of /my data"),
+        (errno.EROFS, "/my data is mounted read-only"),
+        (errno.ENOSPC, "free up space on the disk of /my data"),
+        (errno.EDQUOT, "free up space on the disk of /my data"),
         (errno.EMFILE, "`ulimit -n`, or LimitNOFILE="),
         (errno.ENOLCK, "choose one on a local disk"),
         (errno.EIO, "dmesg"),

@@ -75,13 +75,13 @@ class ClassicRebalancer:
         member = group.members.get(member_id)
         if member is None or member.has_satisfied_heartbeat:
             return NOTHING
-        logger.info("group %s: member %s has fallen silent and is removed", group_id, member_id)
+        logger.info("group %s: member %s is removed: its session has expired", group_id, member_id)
         return self._remove_failed(group, member, now_ms)
 
     def _remove_failed(self, group: ClassicGroup, member: ClassicMember, now_ms: int) -> CoordinatorResult[None]:
         self.drop(group, member)
         if group.state in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
-            return self.prepare_or_complete_join(group, f"member {member.member_id} has fallen silent", now_ms)
+            return self.prepare_or_complete_join(group, f"member {member.member_id} missed its session timeout", now_ms)
         return self._complete_join_if_all_joined(group, now_ms)
 
     def drop(self, group: ClassicGroup, member: ClassicMember) -> None:
@@ -164,7 +164,7 @@ class ClassicRebalancer:
         self._remove_absent(group)
         if not group.elect_joined_leader() and group.members:
             # Only static members are left, and none of them has rejoined. They will, or their sessions end.
-            logger.info("group %s: no member has rejoined, the rebalance goes on", group.group_id)
+            logger.info("group %s: no member has rejoined, the rebalance continues", group.group_id)
             self._schedule_end_of_join(group)
             return NOTHING
         group.init_next_generation(now_ms)

@@ -39,7 +39,7 @@ def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
     if not settings.may_upgrade:
         reason = "group.consumer.migration.policy does not allow it"
     elif not group.is_consumer_group:
-        reason = f"its members are no consumers, but of the type {group.protocol_type}"
+        reason = f"its members are not consumers, but of the type {group.protocol_type}"
     elif len(group.members) > settings.consumer_group_size_max:
         reason = f"it has more than {settings.consumer_group_size_max} members"
     if reason is not None:
@@ -56,7 +56,7 @@ def upgrade_group(
         try:
             subscription, assigned = _read_member(group, member, topics)
         except DecodeError as error:
-            raise _cannot_upgrade(group, f"{member.member_id} has sent what no consumer sends: {error}") from error
+            raise _cannot_upgrade(group, f"{member.member_id} has sent invalid consumer metadata: {error}") from error
         result.target[member.member_id] = assigned
         epoch = group.generation_of(member.member_id)
         result.put(

@@ -59,7 +59,7 @@ class MemberSessions(Generic[G, E]):
     def prolong(self, group_id: str, member: E) -> None:
         """Restarts a member's session."""
         timeout_ms = self._session_timeout_ms(group_id, member)
-        self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "has fallen silent")
+        self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "missed its session timeout")
 
     def await_revocation(self, group_id: str, member: E) -> None:
         """Starts the revocation deadline if the member has anything to revoke."""

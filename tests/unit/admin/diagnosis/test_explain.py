@@ -95,8 +95,8 @@ def test_who_caused_the_last_rebalance_is_named_and_why_where_that_is_known() ->
     text = of_group(**seen)
     assert "It last rebalanced 2m 5s ago: b at h left." in text
     assert "The metrics of a Barnabas coordinator would show" in text
-    text = of_group(**seen, reason="member b-1 has fallen silent")
-    assert "Its coordinator says why: member b-1 has fallen silent." in text
+    text = of_group(**seen, reason="member b-1 missed its session timeout")
+    assert "Its coordinator says why: member b-1 missed its session timeout." in text
     assert "The metrics of a Barnabas coordinator" not in text
     assert "joined again" in of_group(**{**seen, "left": []})
     assert "is not known" in of_group()

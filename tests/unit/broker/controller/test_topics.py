@@ -222,7 +222,7 @@ def test_names_that_share_folders(ignores_letter_case: bool) -> None:
     assert created == (["bills"] if ignores_letter_case else ["Orders", "bills", "BILLS"])
     refused = {each.name: each.error_message for each in response.topics if each.error_code}
     assert refused.keys() == ({"Orders", "BILLS"} if ignores_letter_case else set())
-    assert all("ignores letter case" in (message or "") for message in refused.values())
+    assert all("is case-insensitive" in (message or "") for message in refused.values())
 
 
 # ---- deletion

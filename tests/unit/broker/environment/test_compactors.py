@@ -112,7 +112,7 @@ async def test_it_is_killed(tmp_path: Path, compactor: CompactorProcess) -> None
     process_of(compactor).send_signal(signal.SIGTERM)  # which is for the node
     assert not compactor.is_gone
     process_of(compactor).kill()
-    with pytest.raises(CompactorDiedError, match=r"SIGKILL, as the kernel does where memory runs out"):
+    with pytest.raises(CompactorDiedError, match=r"SIGKILL, possibly by the OOM killer"):
         await compactor.report()
     assert compactor.is_gone
 

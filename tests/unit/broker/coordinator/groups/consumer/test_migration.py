@@ -108,7 +108,7 @@ async def test_a_group_that_is_none_of_consumers_stays_what_it_is() -> None:
     bench = await started()
     bench.stable(protocol_type="connect")
     assert now(Member(bench, "a", "t").ask()).error_message == (
-        "The classic group g cannot become a consumer group: its members are no consumers, but of the type connect."
+        "The classic group g cannot become a consumer group: its members are not consumers, but of the type connect."
     )
 
 

@@ -26,7 +26,7 @@ async def test_the_reason_of_the_last_rebalance() -> None:
     second.leave()
     assert reason(bench) == "client has left"
     bench.time.pass_ms(60_000)
-    assert reason(bench) == "client has fallen silent"
+    assert reason(bench) == "client missed its session timeout"
 
 
 async def test_a_member_whose_group_is_gone_joins_again() -> None:
