@@ -97,13 +97,13 @@ class LogDirectories:
         self.logs: dict[TopicPartition, Log] = {}
         self.future_logs: dict[TopicPartition, Log] = {}
         self.namesakes: list[Log] = []
-        """Logs beside others of the same name that are of another topic. One of the two was in a directory that was
-        offline when its topic was deleted. The metadata will tell which."""
+        """Logs with the same name as another log but a different topic id. One of the two was in an offline directory
+        when its topic was deleted; the metadata will show which."""
         self.stray_directories: list[str] = []
         self.cordoned: frozenset[str] = frozenset()
         """Directories that get no new logs as long as there are others (KIP-1066)."""
         self.are_strays_logs = False
-        """Whether logs that are set aside get names that releases before 3.7 let be."""
+        """Whether stray logs get names that Kafka releases before 3.7 tolerate."""
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """Partitions whose log was refused. Their directories are fine."""
         self._to_remove: list[Deletion] = []
@@ -352,7 +352,7 @@ class LogDirectories:
             directory.is_loaded = True
 
     def load(self, config_of: Callable[[str], LogConfig], now_ms: int) -> None:
-        """Load all logs here and now."""
+        """Loads all logs synchronously."""
         for job in self.begin_load(config_of, now_ms):
             job.run()
             self.loaded(job)
@@ -404,7 +404,7 @@ class LogDirectories:
         )
 
     def create(self, topic_partition: TopicPartition, topic_id: Uuid, config: LogConfig, now_ms: int) -> Log:
-        """Create a log here and now. Raises StorageError if that fails."""
+        """Creates a log synchronously. Raises StorageError on failure."""
         job = self.begin_create(topic_partition, topic_id, config, now_ms)
         job.run()
         failure = job.failure
@@ -442,7 +442,7 @@ class LogDirectories:
         return self._rename_aside(log, kind, now_ms)
 
     def take_namesake(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
-        """Go on with the log of this topic, where there is one of another topic beside it."""
+        """Switches to the log with this topic id, if there are two logs of the same name."""
         for log in self.namesakes:
             if log.topic_partition == topic_partition and log.topic_id == topic_id:
                 self.namesakes.remove(log)
@@ -452,7 +452,7 @@ class LogDirectories:
                 return
 
     def mark_namesake_stray(self, now_ms: int) -> LogDirectory:
-        """Keep the last of them under another name. Returns the log directory it is in."""
+        """Renames the last duplicate log as stray. Returns its log directory."""
         return self._rename_aside(self.namesakes.pop(), DirectoryKind.STRAY, now_ms)
 
     def _rename_aside(self, log: Log, kind: DirectoryKind, now_ms: int) -> LogDirectory:
@@ -472,8 +472,8 @@ class LogDirectories:
         return directory
 
     def make_room_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
-        """Take its name from a log whose future log has caught up (KIP-113). It can be read as before, and must not
-        grow any more. Returns a job that syncs this; `replace_with_future` follows, or `keep_current`.
+        """Renames a log whose future log has caught up, to free its name (KIP-113). It can be read as before, and must
+        not grow any more. Returns a job that syncs this; `replace_with_future` follows, or `keep_current`.
 
         A crash before the end leaves one log of this name, which is complete, and not two.
         """
@@ -487,15 +487,15 @@ class LogDirectories:
         return lambda: self._sync_names(current.log_dir)
 
     def keep_current(self, current: Log) -> None:
-        """Give a log that has made room its name back, unless it was deleted meanwhile."""
+        """Undoes `rename_for_future`, unless the log was deleted meanwhile."""
         if self.logs.get(current.topic_partition) is current:
             path = self.of(current).file(log_name(current.topic_partition))
             self._rename(current, current.directory, path)
             current.moved_to(path)
 
     def replace_with_future(self, topic_partition: TopicPartition, now_ms: int) -> list[CheckpointJob]:
-        """Put the future log in the place of the log, and delete the old one. If there is one, it has made room.
-        Returns the checkpoints to write. After StorageError everything is as it was."""
+        """Replaces the log with its future log, and deletes the old one, which must already be renamed. Returns the
+        checkpoints to write. After StorageError everything is as it was."""
         future, current = self.future_logs[topic_partition], self.logs.get(topic_partition)
         path = self.of(future).file(log_name(topic_partition))
         self._rename(future, future.directory, path)
@@ -526,8 +526,8 @@ class LogDirectories:
             raise storage_error(log.log_dir, e, f"renaming {old}") from e
 
     def take_deletions(self, now_ms: int) -> Generator[None, None, list[Callable[[], None]]]:
-        """Find out what has to be removed by now, and yield wherever that may be interrupted. Returns removals of files
-        and directories. Each is to be called on an executor."""
+        """Collects the deletions that are due, yielding wherever it can be interrupted. Returns removals of files and
+        directories, each to be called on an executor."""
         full = {directory.path for directory in self.online if directory.space.is_low}
         waiting, self._to_remove = self._to_remove, []
         due: list[Deletion] = []
@@ -537,7 +537,7 @@ class LogDirectories:
         revoke_files(file for each in due for file in each.open_files)
         yield
         jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for each in due for path in each.paths]
-        for log in list(self.logs.values()):  # A future log belongs to whoever copies it.
+        for log in list(self.logs.values()):  # A future log belongs to its move.
             if log.next_deletion_ms is not None and (paths := log.take_deletions(now_ms)):
                 jobs.append(FilesRemoval(self._files, log.log_dir, paths))
             yield
@@ -546,8 +546,8 @@ class LogDirectories:
     # checkpoints
 
     def note(self, log: Log) -> None:
-        """Have the next checkpoint say up to where the log is synced, where it begins, and up to where it is compacted.
-        Of the other logs it says what was noted last. A log that was deleted or set aside is left out."""
+        """Records the log's recovery point, log start offset and first dirty offset for the next checkpoint. Other logs
+        keep their last recorded values. A deleted or stray log is left out."""
         name = log.topic_partition
         if self.logs.get(name) is log or self.future_logs.get(name) is log:
             self.of(log).note(log)
@@ -557,7 +557,7 @@ class LogDirectories:
             self.of(log).note(log)
 
     def begin_checkpoint(self, directory: LogDirectory) -> CheckpointJob | None:
-        """Return a job that writes what was noted; None if the jobs made so far do."""
+        """Returns a job that writes the recorded offsets, or None if earlier jobs already cover them."""
         if directory.asked_changes == directory.changes and not directory.is_checkpoint_due:
             return None
         return self._checkpoint(directory)
@@ -569,7 +569,7 @@ class LogDirectories:
         directory = self.of(log)
         point = log.truncation_point(offset)
         log.recovery_point = min(log.recovery_point, point)
-        # What comes into the segment that will be the active one is dirty.
+        # Future appends to the segment that becomes active are dirty.
         dirty_from = min(log.segments[floor_of(log.segments, offset)].base_offset, offset)
         if log.first_dirty_offset is not None:
             log.first_dirty_offset = min(log.first_dirty_offset, dirty_from)
@@ -619,7 +619,7 @@ class LogDirectories:
         self.release_locks()
 
     def close(self, now_ms: int, broker_epoch: int = -1) -> None:
-        """Close everything here and now."""
+        """Closes everything synchronously."""
         jobs = self.begin_close(now_ms)
         for job in jobs:
             job.run()

@@ -1,14 +1,14 @@
-"""Flushing a log: what it has changed and not synced yet, and the job that syncs it.
+"""Flushing a log: tracks its unsynced changes, and builds the job that syncs them.
 
-The log's owner notes each change in `UnsyncedChanges` and makes a `FlushJob` of them. An executor runs the job once,
-and the owner takes it back: see Log.flush_begin. The job syncs everything that recovery will rely on below the new
-recovery point, in an order that a crash may cut anywhere: leader epochs, removed names, the topic's id, batches, the
-indexes of sealed segments, producer snapshots, new names. An error is final: nothing is synced a second time after a
-failure, because the kernel may have dropped what it could not write and report success (the directory goes offline).
+The owner records each change in `UnsyncedChanges` and creates a `FlushJob` from them. An executor runs the job once,
+and the owner then completes it: see Log.flush_begin. The job syncs everything that recovery relies on below the new
+recovery point, in a crash-safe order: leader epochs, removed names, the topic id, batches, the indexes of sealed
+segments, producer snapshots, new names. A failed sync is never retried, because the kernel may have dropped the
+unwritten pages and report success; the directory goes offline.
 
-The job also writes the indexes of segments that were just rolled, because those of a full segment take too long for the
-event loop. Before the owner truncates or deletes such a segment it has the job leave it out, so that nothing is written
-in the place of what comes next.
+The job also writes the indexes of newly rolled segments, which would take too long on the event loop. Before the owner
+truncates or deletes such a segment, it excludes it from the job, so that stale indexes cannot overwrite their
+successors.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ class FlushJob:
         try:
             self._run()
         except OSError as e:
-            # This holds for a full disk, too: what a sync could not write may be lost.
+            # This applies to a full disk too: data that a sync could not write may be lost.
             raise StorageError(self._log_dir, f"syncing {self._directory}: {e}") from e
 
     def _run(self) -> None:
@@ -97,7 +97,7 @@ class FlushJob:
             # A segment that was truncated away must not come back beside what took its place.
             _unless_gone(files.sync_dir, self._directory)
         if self._sync_topic_id:
-            # Without the topic's id nobody can tell whose the batches are.
+            # Without the topic id, the batches cannot be attributed to a topic.
             _unless_gone(files.sync_file, topic_id_path(self._directory))
         for segment, is_sealed in self._segments:
             _unless_gone(_sync_batches, segment)
@@ -131,7 +131,7 @@ class FlushJob:
 
 
 class UnsyncedChanges:
-    """What a log has changed and not synced yet, besides the batches at its end. The log's owner calls all of this."""
+    """A log's unsynced changes other than appended batches. Only the log's owner uses it."""
 
     def __init__(
         self,
@@ -222,8 +222,8 @@ class UnsyncedChanges:
             self.discard_flush()
 
     def discard_flush(self) -> None:
-        """Forget the job under way, because the log is about to lose some of what the job syncs. The next flush writes
-        again what this one writes."""
+        """Discards the running job, because the log is about to lose some of the data that it syncs. The next flush
+        repeats its writes."""
         if self._job is not None:
             sealed = self._job.sealed
             self.rolled_segments += sealed
@@ -233,8 +233,8 @@ class UnsyncedChanges:
             self._leader_epochs.dirty = True
 
     def sync_rest(self, directory: str, segments: Sequence[Segment]) -> None:
-        """Sync what the last flush before a clean stop has left, as there were no batches for it. Indexes and names may
-        have changed since the last batch was synced, and the next start relies on them."""
+        """Syncs the indexes and names that the final flush of a clean shutdown skipped because there were no new
+        batches. The next start relies on them."""
         active = segments[-1]
         for segment in self.rolled_segments:
             if segment in segments:

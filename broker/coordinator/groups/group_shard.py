@@ -155,7 +155,7 @@ class GroupShard:
             "open": self.store.open_producers,
         }
 
-    # ---- life
+    # ---- lifecycle
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for kind in self.groups.kinds:
@@ -187,7 +187,8 @@ class GroupShard:
     # ---- groups
 
     def classic_requests(self, group_id: str) -> Membership | ClassicMembers:
-        """Returns what answers requests of the classic protocol for a group. A consumer group may have such members."""
+        """Returns the handler of classic protocol requests for a group. A consumer group may have classic members
+        too."""
         group = self.consumer.groups.get(group_id)
         return self.classic.membership if group is None or group.is_empty else self.consumer.classic_members
 

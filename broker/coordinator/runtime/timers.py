@@ -30,14 +30,15 @@ class AlarmClock(Protocol):
 class LoopAlarms:
     """Sets alarms of the running event loop for deadlines of the node's clock.
 
-    Thousands may be due at once, of all shards when topics are deleted, or of all members of a group. They are answered
-    in as many turns of the loop as that takes."""
+    Thousands may be due at once, of all shards when topics are deleted, or of all members of a group. Their callbacks
+    are spread over as many loop iterations as needed.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._ringing: deque[_LoopAlarm] = deque()
         self._is_waiting = False
-        """Whether those that ring are answered in the next turn of the loop."""
+        """Whether due alarms are deferred to the next loop iteration."""
 
     def schedule(self, deadline_s: float, callback: Callable[[], None]) -> Alarm:
         delay_s = max(0.0, deadline_s - self._clock.monotonic())
@@ -139,7 +140,7 @@ class KeyedTimers:
             entry.alarm = None  # Its callback refers to the entry.
 
     def close(self) -> None:
-        """Cancels all timers. Those that are scheduled after this never run."""
+        """Cancels all timers. Timers scheduled afterwards never run."""
         self._is_closed = True
         for key in list(self._entries):
             self.cancel(key)

@@ -1,7 +1,7 @@
-"""Brings logs to disk: off the loop, one sync a log at a time, one lane a log directory.
+"""Flushes logs to disk off the event loop: one sync per log at a time, one executor lane per log directory.
 
-Whoever wants a log synced asks; what is asked while a sync runs is covered by the next (group commit). A directory that
-takes its time holds up nobody else: its lane is its own. A failed sync is never tried again: the directory is offline.
+Requests that arrive during a sync are covered by the next one (group commit). A slow directory delays only its own
+lane. A failed sync is never retried: the directory goes offline.
 """
 
 from __future__ import annotations

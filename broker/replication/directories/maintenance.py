@@ -1,8 +1,8 @@
-"""What logs need from time to time: checkpoints, retention, flushing by the clock, forgetting producers, removing
-files.
+"""Periodic log maintenance: checkpoints, retention, time-based flushes, ISR shrinking, producer expiry and file
+removal.
 
-Each is a job for `broker.environment.periodic`. They go over all replicas in slices, leave what waits for the disk to
-executors, and touch a log only on the loop, which owns it. Counterpart: the scheduled tasks of LogManager and
+Each is a job for `broker.environment.periodic`. The jobs go through all replicas in slices, leave disk access to
+executors, and change a log only on the event loop, which owns it. Counterpart: the scheduled tasks of LogManager and
 ReplicaManager.
 """
 
@@ -30,7 +30,7 @@ REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
 REMOVAL_LANE: Final = "removals"
 DELETED_AT_ONCE: Final = 64
-"""How many old segments of a log are set aside in one turn of the loop."""
+"""The number of a log's old segments renamed for deletion per loop iteration."""
 
 
 class LogMaintenance:
@@ -95,9 +95,9 @@ class LogMaintenance:
                 self._manager.run_in_order(directory.path, job.run)
 
     async def apply_retention(self) -> None:
-        """Looks for old segments on an executor, since that may read indexes, and sets them aside on the loop.
+        """Finds old segments on an executor, since that may read indexes, and deletes them on the event loop.
 
-        Logs that are compacted are the cleaner's: without it, Kafka leaves them alone whatever else their policy says.
+        The log cleaner handles compacted logs: without it, Kafka applies no retention to them either.
         """
         for _, replicas in self._by_directory():
             plain = [each for each in replicas if not each.log.config.is_compacted]
@@ -116,8 +116,7 @@ class LogMaintenance:
             await asyncio.sleep(0)
 
     async def shrink_in_sync_replicas(self) -> None:
-        """Puts replicas that lag out of the ISR. This is called twice in the time that a replica may lag, as in
-        Kafka."""
+        """Shrinks the ISRs that have lagging replicas. Runs twice per replica.lag.time.max.ms, as in Kafka."""
         for count, replica in enumerate(list(self._manager), 1):
             state = replica.state
             if state.is_leader and len(replica.resting) < len(state.followers) and not replica.is_stopped:
@@ -159,7 +158,7 @@ class LogMaintenance:
 
 
 async def delete_old_segments(manager: ReplicaManager, replicas: Sequence[Replica], clock: Clock) -> None:
-    """Deletes what retention has no more use for of logs that lie in one directory."""
+    """Deletes the segments that are past retention, for replicas in one directory."""
     if not replicas:
         return
     lane = manager.executor.lane(f"{replicas[0].log.log_dir}:read")

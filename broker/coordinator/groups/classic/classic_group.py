@@ -108,7 +108,7 @@ class ClassicGroup:
         self.has_new_member = False
         """Whether a member has joined since the initial rebalance was last delayed."""
         self.last_rebalance: tuple[int, str] | None = None
-        """When the last rebalance began here, and why, for people who ask."""
+        """The time and reason of the last rebalance on this coordinator, for diagnostics."""
 
     @classmethod
     def from_stored(cls, group_id: str, value: GroupMetadataValue) -> ClassicGroup:
@@ -144,7 +144,7 @@ class ClassicGroup:
         group.subscribed_topics = group.compute_subscribed_topics()
         return group
 
-    # ---- what it is
+    # ---- properties
 
     @property
     def kind(self) -> GroupType:
@@ -235,10 +235,10 @@ class ClassicGroup:
         self.state = state
         self.current_state_timestamp_ms = now_ms
 
-    # ---- who may do what
+    # ---- request validation
 
     def check_classic_join(self) -> None:
-        """Refuses nobody here: `supports` says whether the member fits in."""
+        """Accepts every member; `supports` checks the protocols."""
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
         if member.epoch < 0 and self.is_empty:
@@ -250,9 +250,8 @@ class ClassicGroup:
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
-        """Requests before version 3 have no place for a membership, so one that names none is taken to have it. A
-        rebalance does not matter: what a generation has processed, its transactions may commit until the next
-        begins."""
+        """Requests before version 3 cannot carry a member id, so a request without one is accepted. A rebalance does
+        not matter: a generation's transactions may commit until the next generation begins."""
         is_member = member.epoch >= 0 or bool(member.member_id) or member.group_instance_id is not None
         if is_member and not (member.epoch < 0 and self.is_empty):
             self._check_identity(member)
@@ -262,7 +261,7 @@ class ClassicGroup:
         self.check_generation(member.member_id, member.epoch)
 
     def check_fetch(self, member_id: str | None, epoch: int) -> None:
-        """Refuses nobody: anybody may read the offsets of a classic group."""
+        """Accepts every request: any client may read the offsets of a classic group."""
 
     def check_delete_offsets(self) -> None:
         if not self.is_empty and not self.is_consumer_group:
@@ -306,7 +305,7 @@ class ClassicGroup:
             choice = member.vote(candidates)
             assert choice is not None, f"group {self.group_id} has no protocol in common"
             votes[choice] = votes.get(choice, 0) + 1
-        # Between equals Kafka takes the first one in the order of a Java hash table. So does this.
+        # Breaks ties as Kafka does, by the iteration order of a Java hash table.
         return max(sorted(votes, key=_java_hash_order), key=votes.__getitem__)
 
     def compute_subscribed_topics(self) -> frozenset[str] | None:
@@ -368,7 +367,7 @@ class ClassicGroup:
         self.awaiting_join_count += (reply is not None) - (before is not None)
         member.awaiting_join = reply
         if before is not None and reply is not None:
-            # The member has asked once more without waiting for an answer. Its first request is answered now.
+            # The member sent another JoinGroup without waiting for the response, so answer the first one now.
             before(JoinGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS, member_id=member.member_id))
 
     def replace_static(self, group_instance_id: str, old_id: str, new_id: str) -> ClassicMember:

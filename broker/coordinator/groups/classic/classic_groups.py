@@ -1,7 +1,7 @@
-"""The classic groups of a shard: what the log says of them, and their sessions after a load.
+"""The classic groups of a shard: replays their records, and starts their sessions after a load.
 
-A client that commits offsets without being a member makes a *simple* group, which has nothing but its offsets. It is a
-classic group without a record of its own.
+A client that commits offsets without being a member creates a *simple* group, a classic group with offsets but no
+record of its own.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class ClassicGroups:
     def hard_state(self) -> dict[str, GroupMetadataValue | None]:
         return {group.group_id: group.stored for group in self.groups.values() if group.is_replayed}
 
-    # ---- the shard's life
+    # ---- loading and unloading
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for group_id in list(self.groups):

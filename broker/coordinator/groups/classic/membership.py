@@ -167,8 +167,8 @@ class Membership:
         if group.state is GroupState.PREPARING_REBALANCE and group.previous_state is GroupState.EMPTY:
             group.has_new_member = True
         group.add(member, reply)
-        # The member does not know its id yet, and cannot send heartbeats. Nobody notices a client that gives up while
-        # its request is parked, and it would come back as one more member. So the request itself ends after a while.
+        # The member does not know its id yet, so it cannot send heartbeats. A client that gives up on a parked request
+        # goes unnoticed and would return as an extra member, so the request itself times out.
         self._rebalances.start_session(group, member, self._settings.new_member_join_timeout_ms)
         return self._rebalances.prepare_or_complete_join(
             group, f"member {member_id} joins ({_reason(request)})", now_ms
@@ -274,8 +274,8 @@ class Membership:
         self, group: ClassicGroup, member: ClassicMember, leader_before: str | None, client: ClientInfo
     ) -> JoinGroupResponse:
         if client.api_version < SKIP_ASSIGNMENT_VERSION:
-            # The assignment is made, so the member must not take itself for the leader and make another. It does not,
-            # because the answer names the leader by its old id.
+            # The assignment already exists, so the member must not act as leader and compute another. The response
+            # prevents that by naming the leader by its old id.
             return _static_response(group, member.member_id, leader_before)
         response = group.join_response(member.member_id)
         response.skip_assignment = group.is_leader(member.member_id)

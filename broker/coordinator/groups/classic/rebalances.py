@@ -1,4 +1,4 @@
-"""How a classic group goes from one generation to the next: the phases, and the timers that end them.
+"""The rebalance of a classic group: its phases, and the timers that end them.
 
     join phase   ends when every member has sent JoinGroup, or at the rebalance timeout; dynamic members that have not
                  rejoined by then are removed. The first one, from Empty, ends after a delay that new members prolong.
@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 
 RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
-"""So much is kept of the reason of a group's last rebalance. Clients write a part of it."""
+"""The maximum stored length of a rebalance reason, part of which comes from clients."""
 
 
 class ClassicRebalancer:
@@ -44,7 +44,7 @@ class ClassicRebalancer:
     # ---- sessions
 
     def start_session(self, group: ClassicGroup, member: ClassicMember, timeout_ms: int | None = None) -> None:
-        """Begins a member's session anew. It lasts for the member's own timeout unless another is given."""
+        """Restarts a member's session, by default with the member's own timeout."""
         self.await_heartbeat(
             group.group_id, member.member_id, member.session_timeout_ms if timeout_ms is None else timeout_ms
         )
@@ -55,7 +55,7 @@ class ClassicRebalancer:
         )
 
     def on_commit(self, group_id: str, member_id: str) -> None:
-        """A member that commits offsets is alive: its session begins anew."""
+        """Restarts the session of a member that commits offsets."""
         group = self._groups.get(group_id)
         member = None if group is None else group.members.get(member_id)
         if group is not None and member is not None:

@@ -1,8 +1,8 @@
 """Members that use the classic protocol, in a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 
-For such a member an epoch is a generation. It is told to join again when there is something new for it, and gets its
-partitions by SyncGroup. It never leads, for the coordinator assigns. Counterparts: classicGroupJoinToConsumerGroup and
-its neighbours in GroupMetadataManager; KIP-848.
+For such a member an epoch is a generation. It is told to rejoin when its assignment changes, and gets its partitions by
+SyncGroup. It is never the leader, because the coordinator computes the assignment. Counterparts:
+classicGroupJoinToConsumerGroup and its neighbours in GroupMetadataManager; KIP-848.
 """
 
 from __future__ import annotations
@@ -214,8 +214,8 @@ class ClassicMembers:
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
-        """Whether there is something new, and no member of the new protocol whose heartbeat would see to it. Kafka
-        leaves such partitions to nobody until somebody joins."""
+        """Whether a new assignment is due and no member of the new protocol will trigger it with a heartbeat. Kafka
+        leaves such partitions unassigned until a member joins."""
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 
     def _is_assignment_stale(self, group: ConsumerGroup) -> bool:
@@ -268,7 +268,7 @@ def _join_response(member: ConsumerMember) -> JoinGroupResponse:
 
 
 def _is_rebalancing(group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """Whether the member has to join again: to give up partitions, or to get what is free by now."""
+    """Whether the member must rejoin, to revoke partitions or to receive released ones."""
     if member.epoch < group.assignment_epoch or member.state is MemberState.UNREVOKED_PARTITIONS:
         return True
     if member.state is not MemberState.UNRELEASED_PARTITIONS:

@@ -1,8 +1,8 @@
-"""A consumer group (KIP-848): its hard state, and who may do what with its offsets.
+"""A consumer group (KIP-848): its hard state, and the validation of its offset requests.
 
-Only `put` and `remove` change the members, when records are replayed. What follows from the members is kept beside
-them: who has each partition, and how many have each topic, pattern, assignor and classic protocol. A partition that one
-member still has is given to no other. Counterpart: ConsumerGroup.
+Only `put` and `remove` change the members, during replay. Derived state is kept alongside: the owner of each partition,
+and member counts per topic, pattern, assignor and classic protocol. A partition is not assigned while another member
+still owns it. Counterpart: ConsumerGroup.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     # ---- records
 
     def put(self, member: ConsumerMember) -> None:
-        """Takes a member in, or its next state."""
+        """Adds a member, or replaces it with its next state."""
         before = self.members.get(member.member_id)
         self.members[member.member_id] = member
         self._count(before, member)
@@ -124,7 +124,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
             self.has_partition_metadata,
         )
 
-    # ---- what it is
+    # ---- properties
 
     @property
     def kind(self) -> GroupType:
@@ -176,16 +176,16 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return frozenset(names)
 
     def renamed(self, member: ConsumerMember, member_id: str, new: list[CoordinatorRecord]) -> ConsumerMember:
-        """Returns a static member that is back, and has another id now. It keeps what it is to have, by the records
-        that go to `new`."""
+        """Returns a rejoining static member under its new id. The records added to `new` preserve its target
+        assignment."""
         logger.info("group %s: static member %s is back as %s", self.group_id, member.instance_id, member_id)
         back = replace(member, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
         new += RECORDS.replacement_records(self.group_id, member.member_id, back, self.target.get(member.member_id, {}))
         return back
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """ConsumerGroupDescribe alone tells of a consumer group. Where that is switched off, Kafka tells of it nowhere,
-        and tools show no group at all. So it is described here."""
+        """Kafka describes a consumer group only through ConsumerGroupDescribe, so tools show no group where that API is
+        disabled. Here DescribeGroups describes it too."""
         if self._settings.serves_consumer_protocol():
             return None
         return DescribeGroupsResponse.DescribedGroup(
@@ -211,10 +211,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def tombstones(self) -> list[CoordinatorRecord]:
         return group_tombstones(self.group_id, self.members, self.patterns)
 
-    # ---- who may do what
+    # ---- request validation
 
     def check_classic_join(self) -> None:
-        """Refuses nobody here. Where there are members, `ClassicMembers` answers."""
+        """Accepts every member. If the group has members, `ClassicMembers` handles the request."""
 
     def _is_classic(self, member: ConsumerMember) -> bool:
         return member.classic is not None
@@ -226,7 +226,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
 
 
 def _is_same_subscription(gone: Collection[ConsumerMember], come: ConsumerMember, group: ConsumerGroup) -> bool:
-    """Whether members go and come without a change of the topics in use. That is so when one is as another was."""
+    """Whether the joining and leaving members leave the subscribed topics unchanged, because their subscriptions are
+    equal."""
     if not gone:
         return not come.pattern and come.topics <= group.subscribers.keys()
     return all((member.topics, member.pattern) == (come.topics, come.pattern) for member in gone)

@@ -1,4 +1,4 @@
-"""The consumer groups of a shard: what the log says of them, and their requests."""
+"""The consumer groups of a shard: replays their records, and handles their requests."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""ConsumerGroupHeartbeat, the one request of the consumer protocol: by it members join, stay, and leave.
+"""Handles ConsumerGroupHeartbeat, with which members of the consumer protocol join, stay and leave.
 
-A full request has all that a member subscribes to and owns. Others have only what has changed. An answer has the
-member's partitions if these have changed, or if the request was a full one. Counterpart: consumerGroupHeartbeat of
+A full request has a member's whole subscription and all its owned partitions; others have only changes. The response
+has the assignment if it has changed or the request was full. Counterpart: consumerGroupHeartbeat of
 GroupMetadataManager.
 """
 
@@ -98,7 +98,8 @@ class ConsumerHeartbeats:
         if present is not None:
             raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a consumer group.")
         if request.member_epoch != JOINING_EPOCH:
-            # The topic of offsets was made anew. Kafka's GROUP_ID_NOT_FOUND would end the clients; with this they join.
+            # The offsets topic was recreated. Kafka's GROUP_ID_NOT_FOUND would be fatal for clients; this error makes
+            # them rejoin.
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} has no members.")
         return self._new_group(group_id)
 
@@ -184,7 +185,7 @@ class ConsumerHeartbeats:
 def _update_member(
     member: ConsumerMember, client: ClientInfo, request: ConsumerGroupHeartbeatRequest
 ) -> ConsumerMember:
-    """Returns the member with what the request says. Most requests say nothing."""
+    """Returns the member updated with the request's fields. Most requests change nothing."""
     names, pattern, timeout_ms = (
         request.subscribed_topic_names,
         request.subscribed_topic_regex,
@@ -205,8 +206,8 @@ def _update_member(
 
 
 def _check_epoch(member: ConsumerMember, request: ConsumerGroupHeartbeatRequest) -> None:
-    """Refuses any epoch but the member's own. The one before is good as well if the member has nothing that it must not
-    have: the answer with its new epoch may have been lost."""
+    """Fences any epoch but the member's current one. The previous epoch is accepted if the member owns only assigned
+    partitions, because the response with the new epoch may have been lost."""
     epoch, reported = request.member_epoch, request.topic_partitions
     if epoch == member.epoch:
         return

@@ -19,7 +19,7 @@ _NONE: Final[Mapping[int, int]] = {}
 
 
 class ClassicMemberMetadata(NamedTuple):
-    """What a member of the classic protocol has told in its JoinGroup."""
+    """The JoinGroup fields of a member that uses the classic protocol."""
 
     session_timeout_ms: int
     protocols: Protocols
@@ -30,7 +30,7 @@ class ConsumerMember(ModernMember, frozen=True, kw_only=True):
     """The regular expression that it subscribes to, or nothing."""
     assignor: str | None = None
     revoking: OwnedPartitions = msgspec.field(default_factory=dict)
-    """What it has to give up, and may still use."""
+    """The partitions pending revocation, which it may still use."""
     classic: ClassicMemberMetadata | None = None
 
     @property

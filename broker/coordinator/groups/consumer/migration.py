@@ -1,4 +1,4 @@
-"""A group moves from the classic protocol to that of consumer groups, or back, while its members read on.
+"""Migrates a group online from the classic protocol to the consumer protocol, or back.
 
     upgrade     A member of the new protocol joins a classic group of consumers. These stay, and go on with their own
                 requests (classic_members.py). They are moved one after the other by a restart with another setting.
@@ -49,7 +49,7 @@ def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
 def upgrade_group(
     group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], topics: TopicMetadataCache
 ) -> ConsumerGroup:
-    """Returns the consumer group with the members of a classic one, and what these have."""
+    """Returns a consumer group with the members and assignments of a classic one."""
     result = new_group(group.group_id)
     result.epoch = result.assignment_epoch = group.generation_id
     for member in group.members.values():
@@ -163,7 +163,7 @@ def _owned_by(member: ConsumerMember) -> Partitions:
     )
 
 
-# ---- what classic consumers tell one another
+# ---- the embedded protocol of classic consumers
 
 
 def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription:
@@ -173,7 +173,7 @@ def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription:
 def reported_by(
     subscription: ConsumerProtocolSubscription, topics: TopicMetadataCache
 ) -> list[ConsumerGroupHeartbeatRequest.TopicPartitions]:
-    """Returns what a classic member says that it has. One that gives everything up before it joins says nothing."""
+    """Returns the partitions that a classic member reports as owned. With eager rebalancing it reports none."""
     owned = _by_id(subscription.owned_partitions, topics)
     return [
         ConsumerGroupHeartbeatRequest.TopicPartitions(topic_id=topic_id, partitions=sorted(partitions))

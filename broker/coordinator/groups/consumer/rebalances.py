@@ -25,10 +25,10 @@ from protocol.ids import Uuid
 
 
 class MemberUpdate(NamedTuple):
-    """The next state of a member, as far as its request says it."""
+    """A member before and after the changes in its request."""
 
     before: ConsumerMember
-    """A new member is one without anything. One that takes the place of another under a new id has all of the old."""
+    """Blank for a new member. For a member that replaces another under a new id, it has all of the old one's state."""
     after: ConsumerMember
     present: ConsumerMember | None
     """The member, or the one whose place it takes, as the group has it. None for a new one."""

@@ -139,7 +139,7 @@ def _with_epochs(owned: OwnedPartitions) -> list[ConsumerGroupCurrentMemberAssig
     return listed
 
 
-# ---- back
+# ---- decoding
 
 
 def with_metadata(member: ConsumerMember, value: ConsumerGroupMemberMetadataValue) -> ConsumerMember:

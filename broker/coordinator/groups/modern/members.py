@@ -1,6 +1,7 @@
-"""What members of groups of the newer protocols have in common. A member is an immutable value; records make the next.
+"""The common base of members in consumer, share and streams groups. A member is an immutable value; records make the
+next.
 
-    STABLE                 The member has what its epoch gives it.
+    STABLE                 The member has the full assignment of its epoch.
     UNREVOKED_PARTITIONS   It stays in its epoch until it has given up some partitions.
     UNRELEASED_PARTITIONS  It is in its next epoch, and waits for partitions that other members have not given up yet.
 

@@ -1,13 +1,13 @@
-"""What groups of the newer protocols have in common: their epochs, members, and target assignment. All of it is hard
-state, which only records change.
+"""The common base of consumer, share and streams groups: their epochs, members, and target assignment. All of it is
+hard state, which only records change.
 
-Whatever changes the subscriptions, or the topics themselves, begins the next epoch of the group. Then an assignor
-computes the target assignment for that epoch. Each member comes to it in its own time, by its heartbeats.
+Any change to the subscriptions or the topics bumps the group epoch. Then an assignor computes the target assignment for
+that epoch. Each member converges to it independently, through its heartbeats.
 
     Empty         The group has no members.
     Assigning     The target assignment is older than the group's epoch.
     Reconciling   Some members are on the way to the target assignment.
-    Stable        All members have what the target assignment gives them.
+    Stable        All members have their target assignment.
 
 Counterpart: ModernGroup; KIP-848.
 """
@@ -49,7 +49,7 @@ class GroupWithEpochs(Generic[E, T]):
         self.assigned_ms = 0
         """When the target assignment was computed. 0 if that is not known."""
         self.last_rebalance: tuple[int, str] | None = None
-        """When the epoch has begun, and why. It is soft state, for people who ask."""
+        """The time and reason of the last epoch bump. Soft state, for diagnostics."""
         self._last_hash: tuple[TopicsImage, frozenset[str], int] | None = None
 
     def put(self, member: E) -> None:

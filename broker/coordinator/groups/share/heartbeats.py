@@ -30,10 +30,10 @@ from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, 
 logger = logging.getLogger(__name__)
 
 SHORT_INTERVAL_MS: Final = 500
-"""A member that waits for its first partitions asks again so soon. With Kafka it is idle for a whole interval.
-It is no sooner, because a test of Kafka counts on a member that has no session right after its first poll."""
+"""The heartbeat interval of a member that waits for its first partitions; with Kafka it idles for a full interval. It
+is no shorter because a Kafka test expects a member to have no session right after its first poll."""
 SHORT_INTERVALS_FOR_MS: Final = 3000
-"""Members stop hurrying if the share coordinator takes longer."""
+"""If the share coordinator takes longer than this, members return to the normal interval."""
 
 
 class HeartbeatResult(NamedTuple):

@@ -1,4 +1,4 @@
-"""The requests about share groups, on their way from the handlers to the shard and to the share coordinator.
+"""Routes share group requests from the handlers to the shard and to the share coordinator.
 
 A change of the state of partitions takes a step on the shard, calls to the share coordinator, and another step. One
 group has one such change under way, so a deletion never overtakes an initialization. No heartbeat waits for it.
@@ -154,7 +154,7 @@ class ShareRequests:
         await self._step(group_id, lambda shard: state_changes.end_deleting(shard.share, group_id, done))
         return results
 
-    # ---- the ways to both coordinators
+    # ---- calls to both coordinators
 
     def _check(self, group_id: str) -> None:
         if refusal := self._shards.refusal(group_id):
@@ -181,7 +181,7 @@ class ShareRequests:
         return reply
 
     async def _call(self, calls: Calls) -> Results:
-        """All calls wait at the same time, so that a coordinator that is away costs its time only once."""
+        """All calls run concurrently, so an unavailable coordinator costs only one timeout."""
         futures: dict[SharePartitionKey, asyncio.Future[StateResult]] = {}
         for some in portions(calls, CALLS_AT_ONCE):
             futures |= {key: self._shards.call_share_coordinator(key, calls[key]) for key in some}

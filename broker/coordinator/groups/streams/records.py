@@ -106,7 +106,7 @@ def current_record(group_id: str, member: StreamsMember) -> CoordinatorRecord:
     return _record(StreamsGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member.member_id), value)
 
 
-# ---- back
+# ---- decoding
 
 
 def with_metadata(member: StreamsMember, value: StreamsGroupMemberMetadataValue) -> StreamsMember:

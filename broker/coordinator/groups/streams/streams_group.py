@@ -54,7 +54,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         self.metadata = value
 
     def put(self, member: StreamsMember) -> None:
-        """Takes a member in, or its next state."""
+        """Adds a member, or replaces it with its next state."""
         before = self.members.get(member.member_id)
         self.members[member.member_id] = member
         self._follow(member.member_id, before, member)
@@ -120,7 +120,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         self.task_offsets[member_id] = offsets
 
     def others(self, member_id: str, process_id: str) -> OtherOwners:
-        """Returns the hold on tasks of all members but this one."""
+        """Returns the task ownership of all members except this one."""
 
         def holders(task: Task) -> list[StreamsMember]:
             return [self.members[each] for each in self.holders.get(task, ()) if each != member_id]
