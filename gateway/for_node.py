@@ -32,7 +32,7 @@ QUIET_S: Final = 300.0
 CHECK_INTERVAL_S: Final = 5.0
 
 
-class ServiceSpec(msgspec.Struct):
+class LaunchSpec(msgspec.Struct):
     """One service."""
 
     name: str
@@ -53,52 +53,52 @@ class ServiceSpec(msgspec.Struct):
 
 
 def main() -> int:
-    orders = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[ServiceSpec])
-    registry = next((order for order in orders if order.name == REGISTRY.name), None)
+    specs = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[LaunchSpec])
+    registry = next((spec for spec in specs if spec.name == REGISTRY.name), None)
     listeners, services = [], []
-    for order in orders:
-        bound = socket.socket(fileno=order.descriptor)
-        if order.name == CONSOLE:
-            service = LazyService(partial(_console, order, registry))
+    for spec in specs:
+        bound = socket.socket(fileno=spec.descriptor)
+        if spec.name == CONSOLE:
+            service = LazyService(partial(_console, spec, registry))
             listeners.append(Listener(bound, service))
         else:
-            service = LazyService(partial(_api, order, registry, bound.getsockname()[:2]))
-            listeners.append(listening_with(bound, service, order.scheme, order.properties))
+            service = LazyService(partial(_api, spec, registry, bound.getsockname()[:2]))
+            listeners.append(listening_with(bound, service, spec.scheme, spec.properties))
         services.append(service)
-    with advising_for(orders[0].client["bootstrap.servers"], None):
+    with advising_for(specs[0].client["bootstrap.servers"], None):
         serve(listeners, [service.close for service in services], until=partial(wait_for_end, services))
 
 
-def _console(order: ServiceSpec, registry: ServiceSpec | None) -> Service:
+def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
     from client.schemas.access import access_of
     from gateway.console.serving import console_of
 
     app = console_of(
-        parse_addresses(order.client["bootstrap.servers"]),
-        settings_without_login(order.client),
-        is_read_only=order.is_read_only,
-        key=order.key,
-        names=[order.host],
-        has_logins=order.client["security.protocol"] in OVER_SASL,
+        parse_addresses(spec.client["bootstrap.servers"]),
+        settings_without_login(spec.client),
+        is_read_only=spec.is_read_only,
+        key=spec.key,
+        names=[spec.host],
+        has_logins=spec.client["security.protocol"] in OVER_SASL,
         registry_url=registry.url if registry else "",
         registry_access=access_of(_registry_client_properties(registry)),
     )
     return Service(app)
 
 
-def _api(order: ServiceSpec, registry: ServiceSpec | None, bound: tuple[str, int]) -> Service:
+def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) -> Service:
     """The properties file overrides the node's values."""
-    api = APIS[order.name]
-    known = {f"{api.client}{key}": text for key, text in order.client.items()}
+    api = APIS[spec.name]
+    known = {f"{api.client}{key}": text for key, text in spec.client.items()}
     # A proxy without a name gives consumers the address that they used, which works outside a container too.
     if api is not REST:
-        known["host.name"] = order.host
-    elif REGISTRY_URL not in order.properties:
+        known["host.name"] = spec.host
+    elif REGISTRY_URL not in spec.properties:
         known |= _registry_client_properties(registry)
-    return api_of(api, known | order.properties, order.scheme, bound)
+    return api_of(api, known | spec.properties, spec.scheme, bound)
 
 
-def _registry_client_properties(registry: ServiceSpec | None) -> dict[str, str]:
+def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:
     """Returns the properties of a client of this process's registry. With https it trusts that one certificate."""
     if registry is None:
         return {}

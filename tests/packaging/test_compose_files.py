@@ -14,8 +14,8 @@ from client.addresses import Address
 from config.properties import UsesZooKeeperError, load_node_config
 from tests.compose.files import HERE, PORTS, documents, kafka_services, variables, zookeeper_of
 from zookeeper.discovery.roster import Member, Presence, Roster, View
-from zookeeper.discovery.settings import OldSettings, Place
-from zookeeper.discovery.starting import Found, Join, Newcomer, decide
+from zookeeper.discovery.settings import OldSettings, Placement
+from zookeeper.discovery.starting import FoundCluster, JoinCluster, StartingNode, decide
 
 # Where more than variables says how the node is set up.
 MORE = frozenset({"apache/own-properties-file", "bitnami/own-properties-file", "zookeeper/apache-own-file"})
@@ -59,11 +59,13 @@ def test_the_first_broker_of_a_zookeeper_founds_a_cluster_and_the_others_join(na
         presence = Presence(service, old.node_id, service, None)
         view = views.get(connect, View())
         answering = view._replace(others=[replace(each, seen=(service,)) for each in view.others])
-        decision = decide(Newcomer(presence, member, Roster(service)), answering)
-        assert isinstance(decision, Found | Join) and isinstance(decision, Join) == (connect in views)
+        decision = decide(StartingNode(presence, member, Roster(service)), answering)
+        assert isinstance(decision, FoundCluster | JoinCluster) and isinstance(decision, JoinCluster) == (
+            connect in views
+        )
         assert len(decision.roster.members) == len(view.others) + 1
 
-        config, warnings = caught.value.load(old.completed(Place(decision.node_id, controller)))
+        config, warnings = caught.value.load(old.completed(Placement(decision.node_id, controller)))
         written = environ.get("KAFKA_ADVERTISED_LISTENERS") or environ.get("KAFKA_CFG_ADVERTISED_LISTENERS")
         assert written in (None, ",".join(map(str, config.advertised_listeners)))
         assert old.listener.listener_name == config.inter_broker_listener_name

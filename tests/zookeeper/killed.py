@@ -21,7 +21,7 @@ from tests.zookeeper.planted import plant
 from zookeeper.migration.commands import NOT_AWAY, give_up, migrate
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.kazoo_client import ANY_VERSION, Change, Login
-from zookeeper.migration.plan import Wishes
+from zookeeper.migration.plan import MigrationOptions
 from zookeeper.migration.tree import Tree
 
 VERSION = "3.6.2"
@@ -65,7 +65,7 @@ def written(directory: Path) -> dict[str, bytes]:
 
 def run(address: str, configs: list[Path], out: Path | None) -> list[str]:
     said: list[str] = []
-    migrate(address, Login(), configs, Wishes(), None if out is None else str(out), DiskFiles(), said.append)
+    migrate(address, Login(), configs, MigrationOptions(), None if out is None else str(out), DiskFiles(), said.append)
     return said
 
 

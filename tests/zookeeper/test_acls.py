@@ -8,7 +8,7 @@ from kazoo.security import make_acl, make_digest_acl
 
 from tests.support.zookeeper import running_zookeeper
 from zookeeper.bridge.session import Session
-from zookeeper.discovery.link import Access, Denied, Link
+from zookeeper.discovery.connection import AccessDeniedError, ZooKeeperConfig, ZooKeeperConnection
 from zookeeper.discovery.roster import Roster
 from zookeeper.migration.kazoo_client import Login
 
@@ -34,7 +34,7 @@ def connected(address, digest=None):
 
 
 def write_roster(access):
-    link = Link(access)
+    link = ZooKeeperConnection(access)
     try:
         assert link.write(Roster("id"))
     finally:
@@ -42,14 +42,14 @@ def write_roster(access):
 
 
 def test_a_refused_acl_is_reported_as_such(address):
-    with pytest.raises(Denied, match=r"zookeeper\.set\.acl=true needs a login"):
-        write_roster(Access(f"{address}/refused", sets_acl=True))
+    with pytest.raises(AccessDeniedError, match=r"zookeeper\.set\.acl=true needs a login"):
+        write_roster(ZooKeeperConfig(f"{address}/refused", sets_acl=True))
 
 
 def test_a_masked_digest_is_not_copied(address, caplog):
     with connected(address, "admin:secret") as admin:
         admin.create("/open", acl=[make_acl("world", "anyone", **WRITER), ADMIN])
-        write_roster(Access(f"{address}/open"))
+        write_roster(ZooKeeperConfig(f"{address}/open"))
         assert admin.get_acls("/open/barnabas")[0] == [make_acl("world", "anyone", all=True)]
     assert "hides the digests of admin" in caplog.text
     with connected(f"{address}/open") as client:
@@ -59,7 +59,7 @@ def test_a_masked_digest_is_not_copied(address, caplog):
 def test_a_user_without_admin_keeps_its_access_and_opens_nothing(address):
     with connected(address, "admin:secret") as admin:
         admin.create("/closed", acl=[make_digest_acl("kafka", "pass:word", **WRITER), ADMIN])
-    write_roster(Access(f"{address}/closed", Login(digest="kafka:pass:word")))
+    write_roster(ZooKeeperConfig(f"{address}/closed", Login(digest="kafka:pass:word")))
     with connected(address, "kafka:pass:word") as client:
         assert client.get_acls("/closed/barnabas")[0] == [make_digest_acl("kafka", "pass:word", all=True)]
 
@@ -68,5 +68,5 @@ def test_an_administrator_copies_the_acl_as_it_is(address):
     acl = [make_digest_acl("reader", "secret", read=True), ADMIN]
     with connected(address, "admin:secret") as admin:
         admin.create("/own", acl=acl)
-        write_roster(Access(f"{address}/own", Login(digest="admin:secret")))
+        write_roster(ZooKeeperConfig(f"{address}/own", Login(digest="admin:secret")))
         assert admin.get_acls("/own/barnabas")[0] == acl

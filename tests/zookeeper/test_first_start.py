@@ -12,7 +12,7 @@ from tests.support.librdkafka import create_topic, produce, read_topics
 from tests.support.node import NodeWithFile
 from tests.support.ports import free_ports
 from zookeeper.migration.bundle import properties_file, write_bundle
-from zookeeper.migration.plan import Wishes, make_plan
+from zookeeper.migration.plan import MigrationOptions, make_plan
 from zookeeper.migration.properties import read_broker
 from zookeeper.migration.tree import Tree, Znode
 from zookeeper.migration.znodes.content import write_object
@@ -43,7 +43,7 @@ def test_a_brokers_directory_is_served_and_can_go_back(tmp_path: Path) -> None:
         f"broker.id=1\nzookeeper.connect=zk\nlog.dirs={data}\nlisteners=PLAINTEXT://127.0.0.1:{port}\n"
         "offsets.topic.replication.factor=1\nmetrics.port=-1\n"
     )
-    plan = make_plan(tree(), [read_broker(file)], Wishes([f"1@127.0.0.1:{controller_port}"]))
+    plan = make_plan(tree(), [read_broker(file)], MigrationOptions([f"1@127.0.0.1:{controller_port}"]))
     out = tmp_path / "new"
     write_bundle(DiskFiles(), str(out), plan.snapshot_id, plan.cluster.image, plan.properties, 0)
     node = NodeWithFile(tmp_path / "node", out / properties_file(1))

@@ -2,7 +2,7 @@
 
     cluster ─ reading.py ──→ Snapshot ─┐ brokers.py    ┌─→ changes ─ session.py ─→ ZooKeeper
                                        ├─ topics.py ───┤
-    ZooKeeper ─ watching.py ─→ Tree ───┘ configs.py    └─→ wishes ── wishes.py ──→ cluster
+    ZooKeeper ─ watching.py ─→ Tree ───┘ configs.py    └─→ wishes ── admin_requests.py →  cluster
                                          elections.py, all of them pure
 
 Everything that a bridge knows stands in the cluster or in ZooKeeper, so it can end at any moment, and another one goes

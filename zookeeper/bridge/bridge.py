@@ -14,17 +14,17 @@ from typing import Final, TypeVar
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
 from protocol.errors import ErrorCode
+from zookeeper.bridge.admin_requests import InvalidRequestError, describe_request, execute
 from zookeeper.bridge.brokers import plan_brokers
+from zookeeper.bridge.cluster_reader import ClusterReader
 from zookeeper.bridge.configs import plan_configs
 from zookeeper.bridge.connecting import SESSION_S
 from zookeeper.bridge.elections import plan_elections, plan_reassignments
-from zookeeper.bridge.errors import Away, BridgeError, Overtaken
-from zookeeper.bridge.plan import Alter, Snapshot, Wish
-from zookeeper.bridge.reading import Reading
+from zookeeper.bridge.errors import BridgeError, DisconnectedError, VersionConflictError
+from zookeeper.bridge.plan import AdminRequest, Alter, Snapshot
 from zookeeper.bridge.session import Session
 from zookeeper.bridge.topics import plan_topics
-from zookeeper.bridge.watching import News, Watching
-from zookeeper.bridge.wishes import Impossible, carry_out, described
+from zookeeper.bridge.znode_watcher import ChangedZnodes, ZnodeWatcher
 from zookeeper.migration.znodes.configs import BROKER_CONFIGS
 
 T = TypeVar("T")
@@ -51,8 +51,8 @@ class Bridge:
         self._protocol = protocol
         self._clock = clock
         self._say = say
-        self._watching = Watching(session)
-        self._reading = Reading(client)
+        self._watcher = ZnodeWatcher(session)
+        self._reader = ClusterReader(client)
         self._cluster_id: str | None = None
         self._last: Snapshot | None = None
         """The cluster as ZooKeeper has it by now; None if everything has to be compared."""
@@ -72,57 +72,57 @@ class Bridge:
         """Looks once, whatever is there to be looked at, and returns how long to wait for news, in seconds. Raises
         BridgeError."""
         try:
-            if self.look():
+            if self.sync():
                 return max(PAUSE_S, self._took_s * SHARE_OF_TIME)
-        except Overtaken as error:
-            self._tell(f"changed by others meanwhile, so looking again: {error}")
-        except Away:
+        except VersionConflictError as error:
+            self._report(f"changed by others meanwhile, so looking again: {error}")
+        except DisconnectedError:
             self._last = None
-            self._tell("ZooKeeper does not answer; waiting")
+            self._report("ZooKeeper does not answer; waiting")
             return PAUSE_S
         except ClientError as error:
-            self._tell(f"the cluster does not answer; waiting: {error}")
+            self._report(f"the cluster does not answer; waiting: {error}")
             self._without_cluster()
             return PAUSE_S
         return PAUSE_S / SHARE_OF_TIME
 
-    def look(self) -> bool:
+    def sync(self) -> bool:
         """Brings both sides together, and returns whether there was nothing to ask of the cluster."""
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""
         if not self._session.is_active:
             self._last = None
             if not self._session.take_over(self._cluster_id):
-                self._tell("another bridge works; waiting for its end")
+                self._report("another bridge works; waiting for its end")
                 return True
         last, self._last = self._last, None
-        news = self._watching.look()
-        self._session.check(self._cluster_id, self._watching.tree)
+        changed = self._watcher.poll()
+        self._session.check(self._cluster_id, self._watcher.tree)
         began_s = self._clock()
-        cluster = self._reading.look()
+        cluster = self._reader.poll()
         self._seen_s = self._clock()
         self._took_s = self._seen_s - began_s
         if cluster.cluster_id != self._cluster_id:
             raise BridgeError(f"the brokers are of another cluster now: {cluster.cluster_id}, not {self._cluster_id}")
-        wishes = self._mirror(cluster, last, news)
-        are_done = [self._carry_out(wish) for wish in wishes]
+        requests = self._mirror(cluster, last, changed)
+        are_done = [self._execute(admin_request) for admin_request in requests]
         self._last = cluster if all(are_done) else None
-        if not wishes:
-            self._tell(
+        if not requests:
+            self._report(
                 f"ZooKeeper shows the cluster (brokers: {len(cluster.brokers)}, topics: {len(cluster.topics)})",
                 is_news=last is None,
             )
-        return not wishes
+        return not requests
 
-    def _mirror(self, cluster: Snapshot, last: Snapshot | None, news: News) -> Sequence[Wish]:
+    def _mirror(self, cluster: Snapshot, last: Snapshot | None, changed: ChangedZnodes) -> Sequence[AdminRequest]:
         """Has ZooKeeper show the cluster as it is, and returns what tools want."""
-        tree = self._watching.tree
+        tree = self._watcher.tree
         if last is None:  # What was news at a look that ended badly is none any more.
-            topics = self._watching.topics() | {*cluster.topics}
-            configs = self._watching.configs() | {*cluster.configs}
+            topics = self._watcher.topics() | {*cluster.topics}
+            configs = self._watcher.configs() | {*cluster.configs}
         else:
-            topics = news.topics | _changed_topics(cluster, last)
-            configs = news.configs | self._reading.recent | _different(cluster.configs, last.configs)
+            topics = changed.topics | _changed_topics(cluster, last)
+            configs = changed.configs | self._reader.recent | _different(cluster.configs, last.configs)
         plans = [
             plan_topics(topics, cluster, tree, self._session.epoch),
             plan_configs(configs, cluster, tree),
@@ -131,32 +131,34 @@ class Bridge:
         ]
         changes = [*plan_brokers(cluster, tree, self._protocol, round(time.time() * 1000))]
         changes += (change for plan in plans for change in plan.changes)
-        self._session.apply([*changes, *news.notes], tree)
-        return [wish for plan in plans for wish in plan.wishes]
+        self._session.apply([*changes, *changed.notes], tree)
+        return [admin_request for plan in plans for admin_request in plan.requests]
 
-    def _carry_out(self, wish: Wish) -> bool:
+    def _execute(self, admin_request: AdminRequest) -> bool:
         """Returns whether it is done or refused; if not, it has to be tried again."""
-        what = described(wish.request)
+        what = describe_request(admin_request.request)
         try:
-            refused = carry_out(wish.request, self._client)
-        except (RefusedError, Impossible, UnsupportedApiError) as error:
+            refused = execute(admin_request.request, self._client)
+        except (RefusedError, InvalidRequestError, UnsupportedApiError) as error:
             if isinstance(error, RefusedError) and error.code == ErrorCode.REQUEST_TIMED_OUT:
-                self._tell(f"not done yet: {what}")
+                self._report(f"not done yet: {what}")
                 return False
             self._say(f"refused: {what}: {error}")
-            self._session.apply(wish.if_refused, self._watching.tree)
+            self._session.apply(admin_request.if_refused, self._watcher.tree)
         except UnreachableError:
-            if not isinstance(wish.request, Alter) or not wish.request.path.startswith(BROKER_CONFIGS):
+            if not isinstance(admin_request.request, Alter) or not admin_request.request.path.startswith(
+                BROKER_CONFIGS
+            ):
                 raise
-            self._tell(f"not done yet, since the broker does not answer: {what}")
+            self._report(f"not done yet, since the broker does not answer: {what}")
             return False
         else:
             self._say(f"done: {what}")
             for each in refused:
                 self._say(f"refused: {each}")
-            self._session.apply(wish.if_done, self._watching.tree)
-        if isinstance(wish.request, Alter):
-            self._reading.altered(wish.request.path)
+            self._session.apply(admin_request.if_done, self._watcher.tree)
+        if isinstance(admin_request.request, Alter):
+            self._reader.altered(admin_request.request.path)
         return True
 
     def _without_cluster(self) -> None:
@@ -165,12 +167,12 @@ class Bridge:
             return
         nobody = Snapshot(self._cluster_id, {}, None, {})
         try:
-            self._watching.look()
-            self._session.apply([*plan_brokers(nobody, self._watching.tree, self._protocol, 0)], self._watching.tree)
-        except (Away, Overtaken):
+            self._watcher.poll()
+            self._session.apply([*plan_brokers(nobody, self._watcher.tree, self._protocol, 0)], self._watcher.tree)
+        except (DisconnectedError, VersionConflictError):
             return
 
-    def _tell(self, text: str, *, is_news: bool = True) -> None:
+    def _report(self, text: str, *, is_news: bool = True) -> None:
         """Says how things are, once as long as they stay so."""
         if is_news and text != self._said:
             self._said = text

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from client.client import Node
 from zookeeper.bridge.plan import Snapshot
-from zookeeper.bridge.tree import BRIDGE, SEEN, Tree, content, removed, written
+from zookeeper.bridge.tree import BRIDGE, SEEN, Tree, content, remove_recursively, write_if_changed
 from zookeeper.migration.kazoo_client import Change
 from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID, CONTROLLER
 from zookeeper.migration.znodes.content import write_object
@@ -72,15 +72,15 @@ def _is_foreign(tree: Tree, path: str, session: int) -> bool:
 
 def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> Iterator[Change]:
     """`protocol` is the one by which the bridge reaches the brokers. Tools are told the same addresses."""
-    yield from written(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
+    yield from write_if_changed(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
     for name in [*tree.children(BROKERS)]:
         if not name.isdecimal() or int(name) not in cluster.brokers:
-            yield from removed(tree, f"{BROKERS}/{name}")
+            yield from remove_recursively(tree, f"{BROKERS}/{name}")
     for number, broker in cluster.brokers.items():
         yield from _stamped(tree, f"{BROKERS}/{number}", _registration(broker, protocol), now_ms)
     controller = _controller(cluster, tree)
     if controller is None:
-        yield from removed(tree, CONTROLLER)
+        yield from remove_recursively(tree, CONTROLLER)
     else:
         yield from _stamped(tree, CONTROLLER, {"version": 1, "brokerid": controller}, now_ms)
 
@@ -113,4 +113,4 @@ def _stamped(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Itera
     node = tree.get(path)
     if node is None or {**content(node.data), "timestamp": None} != {**value, "timestamp": None}:
         data = write_object({**value, "timestamp": str(now_ms)})
-        yield from written(tree, path, data, is_ephemeral=True)
+        yield from write_if_changed(tree, path, data, is_ephemeral=True)

@@ -17,8 +17,16 @@ from typing import Final
 from urllib.parse import quote
 
 from broker.metadata.image import CLIENT_ID, IP, USER
-from zookeeper.bridge.plan import Alter, Config, Plan, Snapshot, Wish
-from zookeeper.bridge.tree import SEEN, Tree, above, content, made, removed, written
+from zookeeper.bridge.plan import AdminRequest, Alter, Config, Plan, Snapshot
+from zookeeper.bridge.tree import (
+    SEEN,
+    Tree,
+    ancestors,
+    content,
+    create_if_missing,
+    remove_recursively,
+    write_if_changed,
+)
 from zookeeper.migration.kazoo_client import Change
 from zookeeper.migration.znodes.configs import write_config
 from zookeeper.migration.znodes.content import from_path
@@ -63,13 +71,13 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
         if request is not None:
             # Once refused it is taken note of all the same, and gives way to what the cluster has.
             note = _noted(tree, path, there)
-            plan.wishes.append(Wish(request, if_done=note, if_refused=note))
+            plan.requests.append(AdminRequest(request, if_done=note, if_refused=note))
             continue
         config = there if known is None else known
         if config != there or (path not in tree and type_ == "topics"):
-            folders = [folder for folder in above(path) if folder not in new]
-            plan.changes += (change for folder in folders for change in made(tree, folder))
-            plan.changes += written(tree, path, write_config(config))
+            folders = [folder for folder in ancestors(path) if folder not in new]
+            plan.changes += (change for folder in folders for change in create_if_missing(tree, folder))
+            plan.changes += write_if_changed(tree, path, write_config(config))
             new |= {*folders, path}
         plan.changes += _noted(tree, path, config)
     return plan
@@ -87,7 +95,9 @@ def _altered(path: str, there: Config, noted: Config, known: Config | None) -> A
 
 def _noted(tree: Tree, path: str, config: Config) -> list[Change]:
     """Returns the changes to the copy. There is none of a node without settings, as most topics have."""
-    return [*(written(tree, seen(path), write_config(config)) if config else removed(tree, seen(path)))]
+    return [
+        *(write_if_changed(tree, seen(path), write_config(config)) if config else remove_recursively(tree, seen(path)))
+    ]
 
 
 def noted_path(data: bytes) -> str | None:

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from protocol.ids import TopicPartition
 from zookeeper.bridge.configs import seen
-from zookeeper.bridge.plan import Elect, Plan, Reassign, Snapshot, Wish
+from zookeeper.bridge.plan import AdminRequest, Elect, Plan, Reassign, Snapshot
 from zookeeper.bridge.topics import is_replicas
-from zookeeper.bridge.tree import Tree, content, removed, written
+from zookeeper.bridge.tree import Tree, content, remove_recursively, write_if_changed
 from zookeeper.migration.znodes.content import write_object
 from zookeeper.migration.znodes.topics import REASSIGNMENTS
 
@@ -27,10 +27,10 @@ def plan_elections(cluster: Snapshot, tree: Tree) -> Plan:
     plan = Plan()
     node = tree.get(ELECTIONS)
     if node is not None:
-        over = [*removed(tree, ELECTIONS)]
+        over = [*remove_recursively(tree, ELECTIONS)]
         partitions = [each for each in _entries(node.data) if _is_there(each, cluster)]
         if partitions:
-            plan.wishes.append(Wish(Elect(partitions), if_done=over, if_refused=over))
+            plan.requests.append(AdminRequest(Elect(partitions), if_done=over, if_refused=over))
         else:
             plan.changes += over
     return plan
@@ -40,7 +40,7 @@ def plan_reassignments(cluster: Snapshot, tree: Tree) -> Plan:
     plan = Plan()
     copy, node = seen(REASSIGNMENTS), tree.get(REASSIGNMENTS)
     if node is None:
-        plan.changes += removed(tree, copy)
+        plan.changes += remove_recursively(tree, copy)
         return plan
     noted = tree.get(copy)
     asked = {} if noted is None else _replicas(noted.data)
@@ -53,13 +53,13 @@ def plan_reassignments(cluster: Snapshot, tree: Tree) -> Plan:
         elif partition in cluster.reassignments:
             left[partition] = replicas
     if new:
-        note = [*written(tree, copy, _write_object(left))]
+        note = [*write_if_changed(tree, copy, _write_object(left))]
         # What is refused is not under way at the next look, and goes then.
-        plan.wishes.append(Wish(Reassign(new), if_done=note, if_refused=note))
+        plan.requests.append(AdminRequest(Reassign(new), if_done=note, if_refused=note))
     elif not left:
-        plan.changes += (*removed(tree, REASSIGNMENTS), *removed(tree, copy))
+        plan.changes += (*remove_recursively(tree, REASSIGNMENTS), *remove_recursively(tree, copy))
     elif len(left) < len(_entries(node.data)):
-        plan.changes += written(tree, REASSIGNMENTS, _write_object(left))
+        plan.changes += write_if_changed(tree, REASSIGNMENTS, _write_object(left))
     return plan
 
 

@@ -11,9 +11,9 @@ class BridgeError(Exception):
     """There can be no bridge, as things stand. The text says why, and what to do."""
 
 
-class Away(Exception):
+class DisconnectedError(Exception):
     """ZooKeeper does not answer, or has ended the session. The bridge goes on once it is back."""
 
 
-class Overtaken(Exception):
+class VersionConflictError(Exception):
     """A node was no longer as it was read, so nothing of the portion was changed."""

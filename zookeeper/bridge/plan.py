@@ -69,13 +69,13 @@ class Alter(NamedTuple):
     deletions: Sequence[str]
 
 
-Request = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
+Operation = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
 
 
-class Wish(NamedTuple):
+class AdminRequest(NamedTuple):
     """What a tool wants of the cluster, and the changes to the nodes that tell the tool what came of it."""
 
-    request: Request
+    request: Operation
     if_done: Sequence[Change] = ()
     if_refused: Sequence[Change] = ()
 
@@ -83,4 +83,4 @@ class Wish(NamedTuple):
 @dataclass(slots=True)
 class Plan:
     changes: list[Change] = field(default_factory=list)
-    wishes: list[Wish] = field(default_factory=list)
+    requests: list[AdminRequest] = field(default_factory=list)

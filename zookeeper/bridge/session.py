@@ -17,7 +17,7 @@ from kazoo.exceptions import InvalidACLError, KazooException, NoAuthError, NodeE
 from kazoo.protocol.states import KazooState, WatchedEvent
 
 from zookeeper.bridge.brokers import FOLDERS, why_not_here
-from zookeeper.bridge.errors import NO_RIGHTS, Away, BridgeError, Overtaken
+from zookeeper.bridge.errors import NO_RIGHTS, BridgeError, DisconnectedError, VersionConflictError
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, Node, Tree
 from zookeeper.migration.kazoo_client import (
     ANSWER_S,
@@ -42,7 +42,7 @@ class Session:
         self._client = client
         self._wake = wake
         self._changed: set[str] = set()
-        with _answers():
+        with _translate_errors():
             self._acl = inherit_acl(client, client.get_acls("/")[0])
         self._is_active = False
         self._epoch_version = 0
@@ -56,7 +56,7 @@ class Session:
         """Raises Away while there is no connection."""
         found = self._client.client_id
         if found is None:
-            raise Away
+            raise DisconnectedError
         return int(found[0])
 
     @property
@@ -72,8 +72,8 @@ class Session:
 
     def take_over(self, cluster_id: str) -> bool:
         """Returns whether this is the bridge that works now. Raises BridgeError where none may."""
-        with _answers():
-            tree = self._standing()
+        with _translate_errors():
+            tree = self._read_ownership()
             if BRIDGE not in tree:
                 self._check(cluster_id, tree)
                 for path in (BRIDGE.rpartition("/")[0], BRIDGE):
@@ -83,7 +83,7 @@ class Session:
                 if found is None or found.ephemeralOwner != self.id:
                     return False
             try:
-                self._check(cluster_id, self._standing())
+                self._check(cluster_id, self._read_ownership())
             except BridgeError:
                 self._client.delete(ACTIVE)
                 raise
@@ -97,7 +97,7 @@ class Session:
             self.has_watches = False
             return True
 
-    def _standing(self) -> Tree:
+    def _read_ownership(self) -> Tree:
         """Returns what tells whose nodes these are. That a bridge keeps them is read last: if none did by then, whoever
         stands there before is no bridge's."""
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
@@ -110,7 +110,7 @@ class Session:
             self._check(cluster_id, tree)
         except BridgeError:
             if not self._is_active:
-                raise Away from None  # They are of this bridge, and of a session that has ended.
+                raise DisconnectedError from None  # They are of this bridge, and of a session that has ended.
             raise
 
     def _check(self, cluster_id: str, tree: Tree) -> None:
@@ -152,8 +152,8 @@ class Session:
 
     def _ask(self, paths: Iterable[str], begin: Callable[[str], Any]) -> Iterator[tuple[str, Any]]:
         if self._client.client_id is None:
-            raise Away  # Questions would wait for a connection.
-        with _answers():
+            raise DisconnectedError  # Questions would wait for a connection.
+        with _translate_errors():
             yield from ask(paths, begin)
 
     # ---- writing
@@ -170,11 +170,11 @@ class Session:
                 under_way.append((part, self._begin(part)))
             if not under_way:
                 return
-            part, answer = under_way.popleft()
+            part, response = under_way.popleft()
             try:
-                with _answers():
-                    results = answer.get(timeout=ANSWER_S)
-            except Away:
+                with _translate_errors():
+                    results = response.get(timeout=ANSWER_S)
+            except DisconnectedError:
                 self.has_watches = False  # It may have been made nevertheless.
                 raise
             self._check_results(part, results)
@@ -183,21 +183,21 @@ class Session:
 
     def _begin(self, part: Sequence[Change]) -> Any:
         if not self._is_active:
-            raise Away
+            raise DisconnectedError
         return begin_changes(self._client, part, lambda _: self._acl, {CONTROLLER_EPOCH: self._epoch_version})
 
     def _check_results(self, part: Sequence[Change], results: Sequence[object]) -> None:
         if not any(isinstance(result, Exception) for result in results):
             return
         self.has_watches = False  # Everything is read again.
-        with _answers():
+        with _translate_errors():
             for result in results:
                 if isinstance(result, NoAuthError | InvalidACLError):
                     raise result
             epoch = self._client.exists(CONTROLLER_EPOCH)
         if epoch is None or epoch.version != self._epoch_version:
             self._is_active = False
-        raise Overtaken(", ".join(_refused(part, results)))
+        raise VersionConflictError(", ".join(_refused(part, results)))
 
     # ---- what kazoo's thread tells
 
@@ -226,7 +226,7 @@ def _refused(part: Sequence[Change], results: Sequence[object]) -> Iterator[str]
             yield f"{change.path}: {type(result).__name__}"
 
 
-class _answers:
+class _translate_errors:
     """Turns what kazoo raises into what it means for the bridge."""
 
     def __enter__(self) -> None:
@@ -234,10 +234,10 @@ class _answers:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         if isinstance(error, LOST):
-            raise Away from error
+            raise DisconnectedError from error
         if isinstance(error, NoAuthError):
             raise BridgeError(NO_RIGHTS) from error
         if isinstance(error, InvalidACLError):
             raise BridgeError(f"ZooKeeper: {INVALID_ACL}") from error
         if isinstance(error, KazooException):
-            raise Overtaken(str(error) or type(error).__name__) from error
+            raise VersionConflictError(str(error) or type(error).__name__) from error

@@ -23,8 +23,8 @@ from client.reassignments import Reassignment
 from client.topics import Partition, Topic
 from protocol.ids import TopicPartition, uuid_to_string
 from zookeeper.bridge.configs import read_config, seen
-from zookeeper.bridge.plan import AddPartitions, CreateTopic, DeleteTopic, Plan, Snapshot, Wish
-from zookeeper.bridge.tree import Node, Tree, content, made, removed, written
+from zookeeper.bridge.plan import AddPartitions, AdminRequest, CreateTopic, DeleteTopic, Plan, Snapshot
+from zookeeper.bridge.tree import Node, Tree, content, create_if_missing, remove_recursively, write_if_changed
 from zookeeper.migration.kazoo_client import Change
 from zookeeper.migration.znodes.configs import TOPIC_CONFIGS
 from zookeeper.migration.znodes.content import write_object
@@ -40,28 +40,28 @@ def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int)
     plan = Plan()
     for name in names:
         topic, node = cluster.topics.get(name), tree.get(topic_path(name))
-        mark = [*removed(tree, f"{DELETED_TOPICS}/{name}")]
+        mark = [*remove_recursively(tree, f"{DELETED_TOPICS}/{name}")]
         if mark:
             if topic is not None and node is not None and _is_of(topic, node):
                 # The node has the topic's id by the time when that is deleted.
-                plan.changes += _as_it_is(topic, cluster, tree, epoch)
-                plan.wishes.append(Wish(DeleteTopic(name, topic.id), if_refused=mark))
+                plan.changes += _mirror_topic(topic, cluster, tree, epoch)
+                plan.requests.append(AdminRequest(DeleteTopic(name, topic.id), if_refused=mark))
                 continue
             # It is deleted, or was never there. The mark goes last: it is what tells a tool that all is done.
-            plan.changes += _gone(tree, name) if topic is None else _as_it_is(topic, cluster, tree, epoch)
+            plan.changes += _remove_topic(tree, name) if topic is None else _mirror_topic(topic, cluster, tree, epoch)
             plan.changes += mark
         elif topic is not None:
-            wish = None if node is None else _more_partitions(topic, node, tree, cluster)
-            if wish is None:
-                plan.changes += _as_it_is(topic, cluster, tree, epoch)
+            admin_request = None if node is None else _more_partitions(topic, node, tree, cluster)
+            if admin_request is None:
+                plan.changes += _mirror_topic(topic, cluster, tree, epoch)
             else:
-                plan.wishes.append(wish)
+                plan.requests.append(admin_request)
         elif node is not None and _is_new(name, node, tree):
             config = read_config(tree, f"{TOPIC_CONFIGS}/{name}")
-            refused = [*_gone(tree, name)]
-            plan.wishes.append(Wish(CreateTopic(name, replicas_in(node), config), if_refused=refused))
+            refused = [*_remove_topic(tree, name)]
+            plan.requests.append(AdminRequest(CreateTopic(name, replicas_in(node), config), if_refused=refused))
         else:
-            plan.changes += _gone(tree, name)
+            plan.changes += _remove_topic(tree, name)
     return plan
 
 
@@ -91,31 +91,31 @@ def _is_new(name: str, node: Node, tree: Tree) -> bool:
     return _id_in(node) is None and f"{topic_path(name)}/partitions" not in tree
 
 
-def _more_partitions(topic: Topic, node: Node, tree: Tree, cluster: Snapshot) -> Wish | None:
+def _more_partitions(topic: Topic, node: Node, tree: Tree, cluster: Snapshot) -> AdminRequest | None:
     if _is_new(topic.name, node, tree) or not _is_of(topic, node):
         return None
     wanted, there = replicas_in(node), len(topic.partitions)
     if len(wanted) <= there:
         return None
-    refused = written(tree, topic_path(topic.name), _assignment(topic, cluster.reassignments))
-    return Wish(AddPartitions(topic.name, len(wanted), wanted[there:]), if_refused=[*refused])
+    refused = write_if_changed(tree, topic_path(topic.name), _assignment(topic, cluster.reassignments))
+    return AdminRequest(AddPartitions(topic.name, len(wanted), wanted[there:]), if_refused=[*refused])
 
 
-def _as_it_is(topic: Topic, cluster: Snapshot, tree: Tree, epoch: int) -> Iterator[Change]:
+def _mirror_topic(topic: Topic, cluster: Snapshot, tree: Tree, epoch: int) -> Iterator[Change]:
     path = topic_path(topic.name)
-    yield from written(tree, path, _assignment(topic, cluster.reassignments))
-    yield from made(tree, f"{path}/partitions")
+    yield from write_if_changed(tree, path, _assignment(topic, cluster.reassignments))
+    yield from create_if_missing(tree, f"{path}/partitions")
     for partition in topic.partitions:
         state_node = state_path(topic.name, partition.number)
-        yield from made(tree, state_node.removesuffix("/state"))
+        yield from create_if_missing(tree, state_node.removesuffix("/state"))
         node = tree.get(state_node)
         state = _state(partition)
         if node is None or not state.items() <= content(node.data).items():
-            yield from written(tree, state_node, write_object({"controller_epoch": epoch, **state}))
+            yield from write_if_changed(tree, state_node, write_object({"controller_epoch": epoch, **state}))
     numbers = {str(partition.number) for partition in topic.partitions}
     for name in tree.children(f"{path}/partitions"):
         if name not in numbers:  # There was another topic of this name.
-            yield from removed(tree, f"{path}/partitions/{name}")
+            yield from remove_recursively(tree, f"{path}/partitions/{name}")
 
 
 def _assignment(topic: Topic, reassignments: Mapping[TopicPartition, Reassignment]) -> bytes:
@@ -144,8 +144,8 @@ def _state(partition: Partition) -> dict[str, Any]:
     }
 
 
-def _gone(tree: Tree, name: str) -> Iterator[Change]:
+def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
     """Yields the end of a topic. Its own node is the last: while it is there, the rest is known to be left over."""
     config = f"{TOPIC_CONFIGS}/{name}"
     for path in (config, seen(config), topic_path(name)):
-        yield from removed(tree, path)
+        yield from remove_recursively(tree, path)

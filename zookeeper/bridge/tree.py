@@ -69,7 +69,7 @@ class Tree:
             self.put(change.path, node._replace(data=change.data, version=change.version + 1))
 
 
-def above(path: str) -> Iterator[str]:
+def ancestors(path: str) -> Iterator[str]:
     """Yields the paths of all nodes above one, from the top."""
     end = path.find("/", 1)
     while end > 0:
@@ -77,7 +77,7 @@ def above(path: str) -> Iterator[str]:
         end = path.find("/", end + 1)
 
 
-def written(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -> Iterator[Change]:
+def write_if_changed(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -> Iterator[Change]:
     """Yields the change that gives a node this data, if it has other data."""
     node = tree.get(path)
     if node is None:
@@ -86,16 +86,16 @@ def written(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -
         yield Change(path, data, node.version)
 
 
-def made(tree: Tree, path: str) -> Iterator[Change]:
+def create_if_missing(tree: Tree, path: str) -> Iterator[Change]:
     """Yields the change that makes a node without data, if it is not there."""
     if path not in tree:
         yield Change(path, b"")
 
 
-def removed(tree: Tree, path: str) -> Iterator[Change]:
+def remove_recursively(tree: Tree, path: str) -> Iterator[Change]:
     """Yields the changes that remove a node, if it is there, after all that is below it."""
     for name in tree.children(path):
-        yield from removed(tree, f"{path}/{name}")
+        yield from remove_recursively(tree, f"{path}/{name}")
     node = tree.get(path)
     if node is not None:
         yield Change(path, None, node.version)

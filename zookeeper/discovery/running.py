@@ -16,7 +16,7 @@ YOUNG_MS: Final = 10 * 60_000
 """A cluster of at most this age gives way to the running cluster whose place it has taken by mistake."""
 
 
-class Standing(NamedTuple):
+class NodeState(NamedTuple):
     node_id: int
     presence: Presence
     member: Member
@@ -32,14 +32,14 @@ class Standing(NamedTuple):
     now_ms: int
 
 
-class Keep(NamedTuple):
+class KeepRoster(NamedTuple):
     """Write the roster if it differs. With `lost` voters, become the only voter afterwards."""
 
     roster: Roster
     lost: Mapping[int, str] = {}
 
 
-class Aside(NamedTuple):
+class StandAside(NamedTuple):
     """Go on with the last addresses, and write nothing."""
 
     reason: str
@@ -49,13 +49,17 @@ class Stop(NamedTuple):
     reason: str
 
 
-Step: TypeAlias = Keep | Aside | Stop
+Step: TypeAlias = KeepRoster | StandAside | Stop
 
 
-def tend(own: Standing, view: View) -> Step:
+def next_action(own: NodeState, view: View) -> Step:
     cluster_id, roster = own.known.cluster_id, view.roster
     if roster is None:
-        return Aside(why_not_beside(view)) if is_taken(view, cluster_id) else Keep(_updated(own, view, _restored(own)))
+        return (
+            StandAside(why_not_beside(view))
+            if is_taken(view, cluster_id)
+            else KeepRoster(_updated(own, view, _restored(own)))
+        )
     if roster.cluster_id != cluster_id:
         return _beside_other(own, view, roster)
     if own.presence.directory in roster.abandoned:
@@ -63,32 +67,32 @@ def tend(own: Standing, view: View) -> Step:
     roster = _updated(own, view, roster)
     lost = _lost_majority(own, view, roster)
     abandoned = tuple(dict.fromkeys([*roster.abandoned, *lost.values()]))[-ABANDONED_MAX:]
-    return Keep(replace(roster, abandoned=abandoned), lost)
+    return KeepRoster(replace(roster, abandoned=abandoned), lost)
 
 
-def _restored(own: Standing) -> Roster:
+def _restored(own: NodeState) -> Roster:
     return replace(own.known, voters=own.voters or own.known.voters)
 
 
-def _updated(own: Standing, view: View, roster: Roster) -> Roster:
+def _updated(own: NodeState, view: View, roster: Roster) -> Roster:
     if own.voters and (own.presence.leads or not roster.voters):
         roster = replace(roster, voters=own.voters)
     roster = replace(roster, highest_id=max(roster.highest_id, own.highest_id))
     return roster.with_member(own.node_id, own.member, view.present)
 
 
-def _beside_other(own: Standing, view: View, theirs: Roster) -> Step:
+def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
     """An empty node may have founded the other cluster while this one could not reach ZooKeeper."""
     ours = own.known
     is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
     if is_mistake and own.presence.leads:
-        return Keep(_updated(own, view, replace(_restored(own), replaces=theirs.cluster_id)))
+        return KeepRoster(_updated(own, view, replace(_restored(own), replaces=theirs.cluster_id)))
     reason = why_not_here(ours.cluster_id, theirs)
     may_return = is_mistake and own.leaderless_s < LEADERLESS_S
-    return Stop(reason) if theirs.replaces == ours.cluster_id and not may_return else Aside(reason)
+    return Stop(reason) if theirs.replaces == ours.cluster_id and not may_return else StandAside(reason)
 
 
-def _lost_majority(own: Standing, view: View, roster: Roster) -> dict[int, str]:
+def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
     """Returns all other voters if each has come back with another disk; else none.
 
     The log and the roster may each be behind, so this must hold for the voters of both."""

@@ -14,7 +14,7 @@ from config.listeners import Endpoint
 from config.node_config import PROTOCOL_MAP
 from config.single_node import listener_settings
 from config.zookeeper import CONNECT
-from zookeeper.discovery.link import Access
+from zookeeper.discovery.connection import ZooKeeperConfig
 from zookeeper.migration.login import login_of, with_password
 from zookeeper.migration.properties import (
     OldBroker,
@@ -34,7 +34,7 @@ _PATIENT: Final = {"initial.broker.registration.timeout.ms": str(2**31 - 1)}
 """Brokers with ZooKeeper start in any order, and at any time."""
 
 
-class Place(NamedTuple):
+class Placement(NamedTuple):
     node_id: int
     controller: Address
     others: Sequence[Address] = ()
@@ -71,7 +71,7 @@ class OldSettings:
                 "only once one of them leads. Use PLAIN, or certificates (SSL)"
             )
 
-    def completed(self, place: Place) -> dict[str, str]:
+    def completed(self, place: Placement) -> dict[str, str]:
         broker, gone = self._broker, {*gone_keys(self.given), *_QUORUM_KEYS}
         kept = {key: text for key, text in self.given.items() if key not in gone}
         chosen = {key: broker.settings[key] for key in (INTER_BROKER, PROTOCOL_MAP) if key in broker.settings}
@@ -154,7 +154,7 @@ def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
     return {**found, "group.initial.rebalance.delay.ms": "0"} if brokers == 1 else found
 
 
-def access_of(given: Mapping[str, str]) -> Access:
+def access_of(given: Mapping[str, str]) -> ZooKeeperConfig:
     """Returns the way to ZooKeeper. Raises MigrationError or OSError."""
     jaas = given.get("java.security.auth.login.config", "").strip()
     wants_login = "false" not in (given.get(f"zookeeper.sasl.{key}", "").lower() for key in ("enabled", "client"))
@@ -162,4 +162,4 @@ def access_of(given: Mapping[str, str]) -> Access:
     if login.sasl is None and "SASL" in given.get("zookeeper.protocol", "").upper():  # bitnami/kafka
         login = login._replace(sasl=with_password(given.get("zookeeper.user", ""), given.get("zookeeper.password", "")))
     sets_acl = given.get("zookeeper.set.acl", "").strip().lower() == "true"
-    return Access(given[CONNECT].strip(), login, sets_acl)
+    return ZooKeeperConfig(given[CONNECT].strip(), login, sets_acl)

@@ -14,7 +14,7 @@ UNNAMED_DELAYS: Final = 6
 """A node without an id may be a voter that is back, or a further node. So it gives the voters longer to return."""
 
 
-class Newcomer(NamedTuple):
+class StartingNode(NamedTuple):
     presence: Presence
     member: Member
     known: Roster
@@ -25,7 +25,7 @@ class Newcomer(NamedTuple):
     """Whether the same `member.advertised` means the same broker. Containers swap their IP addresses."""
 
 
-class Found(NamedTuple):
+class FoundCluster(NamedTuple):
     """Write the roster, format the disk as the only voter, and start."""
 
     node_id: int
@@ -34,7 +34,7 @@ class Found(NamedTuple):
     """The decision must hold for so many founding delays first. Nodes with data use that time to show themselves."""
 
 
-class Join(NamedTuple):
+class JoinCluster(NamedTuple):
     """Write the roster, format the disk without a vote if it is empty, and start."""
 
     node_id: int
@@ -50,10 +50,10 @@ class Refuse(NamedTuple):
     delays: int = 0
 
 
-Decision: TypeAlias = Found | Join | Wait | Refuse
+Decision: TypeAlias = FoundCluster | JoinCluster | Wait | Refuse
 
 
-def decide(own: Newcomer, view: View) -> Decision:
+def decide(own: StartingNode, view: View) -> Decision:
     own = own._replace(presence=named(own, view))
     if own.presence.cluster_id is not None:
         return _with_data(own, view)
@@ -66,7 +66,7 @@ def decide(own: Newcomer, view: View) -> Decision:
     return _without_roster(own, view) if view.roster is None else _with_roster(own, view, view.roster)
 
 
-def named(own: Newcomer, view: View) -> Presence:
+def named(own: StartingNode, view: View) -> Presence:
     """Returns the presence with the id that the roster has given to this disk, or earlier to this address."""
     if own.presence.node_id is not None or view.roster is None:
         return own.presence
@@ -107,7 +107,7 @@ def is_taken(view: View, cluster_id: str) -> bool:
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
 
-def _with_data(own: Newcomer, view: View) -> Decision:
+def _with_data(own: StartingNode, view: View) -> Decision:
     cluster_id, roster = own.known.cluster_id, view.roster or own.known
     if view.roster is None and is_taken(view, cluster_id):
         return Refuse(why_not_beside(view))
@@ -118,7 +118,7 @@ def _with_data(own: Newcomer, view: View) -> Decision:
     return _about_namesakes(own, view) or _joined(own, view, roster)
 
 
-def _about_namesakes(own: Newcomer, view: View) -> Wait | Refuse | None:
+def _about_namesakes(own: StartingNode, view: View) -> Wait | Refuse | None:
     me = own.presence
     for other in view.others:
         # The same directory is this node's last life: two processes cannot lock it.
@@ -137,7 +137,7 @@ def _rank(presence: Presence) -> tuple[bool, bool, str]:
     return presence.is_running, presence.cluster_id is not None, presence.token
 
 
-def _without_roster(own: Newcomer, view: View) -> Decision:
+def _without_roster(own: StartingNode, view: View) -> Decision:
     if any(each.cluster_id is not None for each in view.others):
         return Wait("nodes with data to write their cluster to ZooKeeper again")
     if view.shown_id is not None:
@@ -145,10 +145,10 @@ def _without_roster(own: Newcomer, view: View) -> Decision:
     return _founded(own, view, None)
 
 
-def _with_roster(own: Newcomer, view: View, roster: Roster) -> Decision:
+def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
     me = own.presence
     if me.node_id is not None and roster.voters == {me.node_id: me.directory}:
-        return Found(me.node_id, roster, delays=0)  # The answer to its own write was lost.
+        return FoundCluster(me.node_id, roster, delays=0)  # The answer to its own write was lost.
     with_data = [each for each in view.others if each.cluster_id == roster.cluster_id]
     if any(each.leads and me.token in each.seen for each in with_data):
         return _joined(own, view, roster)
@@ -175,14 +175,14 @@ def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) 
     return voters <= generated - set(present) and present.count(None) >= len(voters)
 
 
-def _founded(own: Newcomer, view: View, old: Roster | None) -> Found:
+def _founded(own: StartingNode, view: View, old: Roster | None) -> FoundCluster:
     new = replace(own.known, replaces=old and old.cluster_id, highest_id=-1 if old is None else old.highest_id)
     node_id, roster = _joined(own, view, new)
-    return Found(node_id, replace(roster, voters={node_id: own.presence.directory}))
+    return FoundCluster(node_id, replace(roster, voters={node_id: own.presence.directory}))
 
 
-def _joined(own: Newcomer, view: View, roster: Roster) -> Join:
+def _joined(own: StartingNode, view: View, roster: Roster) -> JoinCluster:
     node_id = own.presence.node_id
     if node_id is None:
         node_id = max(own.first_id, roster.highest_id + 1, *(each + 1 for each in view.present if each is not None))
-    return Join(node_id, roster.with_member(node_id, own.member, view.present))
+    return JoinCluster(node_id, roster.with_member(node_id, own.member, view.present))

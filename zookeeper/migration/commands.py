@@ -18,12 +18,12 @@ from zookeeper.migration.bundle import metadata_file, write_bundle
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.departure import departure
 from zookeeper.migration.errors import MigrationError
-from zookeeper.migration.giving_back import describe_return, giving_back
 from zookeeper.migration.kazoo_client import Change, Login
 from zookeeper.migration.metadata_logs import find_log, longest_log, read_image
 from zookeeper.migration.old_cluster import secrets_of
-from zookeeper.migration.plan import Plan, Wishes, describe, file_names, make_plan
+from zookeeper.migration.plan import MigrationOptions, Plan, describe, file_names, make_plan
 from zookeeper.migration.properties import OldBroker, read_broker
+from zookeeper.migration.rollback import describe_rollback, plan_rollback
 from zookeeper.migration.state import (
     check_stopped,
     claim,
@@ -45,7 +45,7 @@ def migrate(
     address: str,
     login: Login,
     configs: Sequence[Path],
-    wishes: Wishes,
+    options: MigrationOptions,
     directory: str | None,
     files: Files,
     say: Say,
@@ -70,13 +70,13 @@ def migrate(
         if departed is not None and departed.answering:
             raise departed.refusal(address)
         tree = zookeeper.read()
-        plan = make_plan(tree, brokers, wishes)
+        plan = make_plan(tree, brokers, options)
         content = claim(metadata_file(plan.snapshot_id), plan.voters)
         if departed is not None and not is_claimed_with(tree, content):
             raise departed.refusal(address, "This plan is not the one by which the cluster has left ZooKeeper.")
         for line in describe(plan):
             say(line)
-        _check_files(plan, brokers, wishes, say)
+        _check_files(plan, brokers, options, say)
         if directory is None:
             say("Nothing was written: --out DIR does it, once all brokers are stopped.")
             return
@@ -87,7 +87,7 @@ def migrate(
         _claim(zookeeper, tree, content)
     say(f"written to {directory}: {', '.join(file_names(plan))}")
     say(f"Now copy {metadata_file(plan.snapshot_id)} and its node-ID.properties to each broker's host, side by side,")
-    flags = "".join(f" --insecure-ignore {key}" for key in sorted(wishes.insecure_ignore))
+    flags = "".join(f" --insecure-ignore {key}" for key in sorted(options.insecure_ignore))
     say(f"and start `barnabas serve node-ID.properties{flags}` there.")
 
 
@@ -105,9 +105,9 @@ def undo(
     where passwords have to be encrypted for them; `copies` are metadata logs from other hosts.
 
     Raises MigrationError or OSError."""
-    nodes, brokers = _sorted_out(configs)
-    log = longest_log(files, _metadata_logs(files, nodes, copies), len(nodes[0].controller_quorum_voters))
-    image = read_image(files, log)
+    nodes, brokers = _split_configs(configs)
+    logger = longest_log(files, _metadata_logs(files, nodes, copies), len(nodes[0].controller_quorum_voters))
+    image = read_image(files, logger)
     with ZooKeeper(address, login) as zookeeper:
         tree = zookeeper.read()
         check_stopped(tree)
@@ -117,8 +117,8 @@ def undo(
         if not is_claimed(tree):
             say(NOT_AWAY)
             return
-        back = giving_back(tree, image, log.last_epoch, secrets_of(brokers))
-        for line in describe_return(tree, image, back):
+        back = plan_rollback(tree, image, logger.last_epoch, secrets_of(brokers))
+        for line in describe_rollback(tree, image, back):
             say(line)
         if not is_real:
             say("Nothing was changed, because of --dry-run.")
@@ -139,7 +139,7 @@ def give_up(address: str, login: Login, say: Say) -> None:
     say("ZooKeeper is as it was before. Start the old brokers with their old files.")
 
 
-def _sorted_out(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldBroker]]:
+def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldBroker]]:
     """Returns the configurations of nodes, and the old brokers whose files are among them."""
     nodes, brokers = [], []
     for file in configs:
@@ -167,7 +167,7 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
     return [*dict.fromkeys([*found, *(find_log(files, copy) for copy in copies)])]
 
 
-def _check_files(plan: Plan, brokers: Sequence[OldBroker], wishes: Wishes, say: Say) -> None:
+def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, say: Say) -> None:
     """Says what the nodes will say about their files. Raises MigrationError if one of them could not start."""
     told: set[str] = set()
     temporary = tempfile.TemporaryDirectory()
@@ -176,7 +176,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], wishes: Wishes, say: 
             path = Path(directory) / Path(broker.file).name
             path.write_text(plan.properties[broker.id])
             try:
-                warnings = load_node_config(path, insecure_ignore=wishes.insecure_ignore).warnings
+                warnings = load_node_config(path, insecure_ignore=options.insecure_ignore).warnings
             except ConfigError as error:
                 raise MigrationError(
                     f"the node would not start with the settings of {broker.file}. Correct a copy of that file, and "

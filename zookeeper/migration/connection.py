@@ -55,7 +55,7 @@ class ZooKeeper:
         retry = KazooRetry(max_tries=-1, delay=0.1, max_delay=2, max_jitter=0.1, deadline=RETRY_S)
         self._client = new_client(address, login, SESSION_S, retry)
         self._acls: dict[str, list[ACL]] = {}
-        with _explained(address):
+        with _translate_errors(address):
             self._client.start(timeout=CONNECT_S)
 
     def __enter__(self) -> ZooKeeper:
@@ -69,7 +69,7 @@ class ZooKeeper:
 
     def read(self) -> Tree:
         """Returns all that a cluster has. Raises MigrationError."""
-        with _explained(self.address):
+        with _translate_errors(self.address):
             nodes = dict(self._get(SINGLE))
             names = self._children(TOPICS)
             topics = Tree(dict(self._get([TOPICS, *(f"{TOPICS}/{name}" for name in names)])))
@@ -88,7 +88,7 @@ class ZooKeeper:
 
     def read_standing(self) -> Tree:
         """Returns what tells whether the cluster runs, which is quick."""
-        with _explained(self.address):
+        with _translate_errors(self.address):
             brokers = [f"{BROKERS}/{name}" for name in self._children(BROKERS)]
             return Tree(dict(self._get([*SINGLE, BROKERS, *brokers])))
 
@@ -108,7 +108,7 @@ class ZooKeeper:
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
         """Makes /controller ours, for good, if no controller was there since the epoch was read. Returns whether it
         was so."""
-        with _explained(self.address):
+        with _translate_errors(self.address):
             known = {CONTROLLER_EPOCH: controller_epoch_version} if controller_epoch_version >= 0 else {}
             if self._is_made([Change(CONTROLLER, data)], known):
                 return True
@@ -118,7 +118,7 @@ class ZooKeeper:
 
     def apply(self, changes: Sequence[Change]) -> None:
         """Makes changes in the given order. One that was made before counts as made. Raises MigrationError."""
-        with _explained(self.address):
+        with _translate_errors(self.address):
             for part in portions(changes):
                 if not self._is_made(part, {}):
                     for change in part:
@@ -159,7 +159,7 @@ class ZooKeeper:
         return self._acls[path]
 
 
-class _explained:
+class _translate_errors:
     """Turns what kazoo raises into a MigrationError that says what it means."""
 
     def __init__(self, address: str) -> None:

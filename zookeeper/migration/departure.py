@@ -66,12 +66,12 @@ def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
     found = [_address(broker) for broker in brokers if str(broker.id) not in old]
     addresses = [address for address in found if address is not None]
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        answers = dict(zip(addresses, threads.map(_answers, addresses), strict=True))
+        responses = dict(zip(addresses, threads.map(_answers, addresses), strict=True))
     return Departure(
         f"{since:%Y-%m-%d %H:%M:%S} UTC",
         old,
-        [address for address, is_there in answers.items() if not is_there],
-        [address for address, is_there in answers.items() if is_there],
+        [address for address, is_there in responses.items() if not is_there],
+        [address for address, is_there in responses.items() if is_there],
     )
 
 

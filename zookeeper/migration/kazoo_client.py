@@ -110,10 +110,10 @@ def ask(
 
     rest = iter(paths)
     while part := list(islice(rest, AT_ONCE)):
-        for path, answer in [(path, begin(path)) for path in part]:
+        for path, response in [(path, begin(path)) for path in part]:
             try:
                 try:
-                    found = answer.get(timeout=ANSWER_S)
+                    found = response.get(timeout=ANSWER_S)
                 except LOST:
                     if retry is None:
                         raise

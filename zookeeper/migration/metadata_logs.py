@@ -102,15 +102,15 @@ def _batches(files: ReadableFiles, path: str, from_offset: int) -> Sequence[Reco
     return batches
 
 
-def read_image(files: ReadableFiles, log: MetadataLog) -> MetadataImage:
+def read_image(files: ReadableFiles, logger: MetadataLog) -> MetadataImage:
     """Returns the metadata as of the end of the log. Raises MigrationError."""
     try:
-        return _replayed(files, log.path)
+        return _replay(files, logger.path)
     except (SnapshotError, DecodeError, ValueError) as error:
-        raise MigrationError(f"{log.path} is damaged: {error}") from error
+        raise MigrationError(f"{logger.path} is damaged: {error}") from error
 
 
-def _replayed(files: ReadableFiles, path: str) -> MetadataImage:
+def _replay(files: ReadableFiles, path: str) -> MetadataImage:
     image, from_offset = EMPTY_IMAGE, 0
     snapshots = _snapshots(files, path)
     if snapshots:

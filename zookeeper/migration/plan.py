@@ -29,7 +29,7 @@ CONTROLLERS: Final = 3
 """As many as a quorum needs to outlive one of them. More only make it slower."""
 
 
-class Wishes(NamedTuple):
+class MigrationOptions(NamedTuple):
     """What the user has said beside the brokers' files."""
 
     controllers: Sequence[str] = ()
@@ -51,17 +51,17 @@ class Plan(NamedTuple):
     notes: Sequence[str]
 
 
-def make_plan(tree: Tree, brokers: Sequence[OldBroker], wishes: Wishes) -> Plan:
+def make_plan(tree: Tree, brokers: Sequence[OldBroker], options: MigrationOptions) -> Plan:
     """Raises MigrationError where something is missing or contradicts itself."""
     _check_brokers(brokers)
     cluster = read_cluster(tree, brokers)
-    _check_all_there(cluster, brokers, wishes.absent)
-    protocol = _protocol(brokers, wishes.protocol)
-    voters = _voters(brokers, wishes.controllers)
+    _check_all_there(cluster, brokers, options.absent)
+    protocol = _protocol(brokers, options.protocol)
+    voters = _voters(brokers, options.controllers)
     snapshot_id = snapshot_of(cluster.image, read_controller_epoch(tree))
     quorum = Quorum(cluster.id, voters, free_listener_name(brokers), protocol, metadata_file(snapshot_id))
     properties = {broker.id: new_properties(broker, quorum) for broker in brokers}
-    return Plan(cluster, voters, protocol, snapshot_id, properties, list(_notes(tree, cluster, brokers, wishes)))
+    return Plan(cluster, voters, protocol, snapshot_id, properties, list(_notes(tree, cluster, brokers, options)))
 
 
 def _check_brokers(brokers: Sequence[OldBroker]) -> None:
@@ -129,7 +129,7 @@ def _voters(brokers: Sequence[OldBroker], wished: Sequence[str]) -> list[Voter]:
     return [Voter(controller, host, {**free, **ports}[controller]) for controller, host in hosts.items()]
 
 
-def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], wishes: Wishes) -> Iterator[str]:
+def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], options: MigrationOptions) -> Iterator[str]:
     deleted = tree.children(DELETED_TOPICS)
     if deleted:
         yield f"being deleted, and left out: {some_of(deleted)}. The nodes set aside their folders"
@@ -137,9 +137,9 @@ def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], wishes
         yield f"settings of topics that no longer count: {', '.join(cluster.ignored_topic_settings)}"
     if len(brokers) == 2:
         yield "with two brokers there is one controller: the cluster does not work while that node is down"
-    if wishes.absent:
+    if options.absent:
         yield (
-            f"without broker {', '.join(map(str, sorted(wishes.absent)))}: reassign the partitions with replicas there"
+            f"without broker {', '.join(map(str, sorted(options.absent)))}: reassign the partitions with replicas there"
         )
     for broker in brokers:
         defaults = [name for name in ("quota.producer.default", "quota.consumer.default") if name in broker.settings]

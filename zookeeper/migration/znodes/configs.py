@@ -15,7 +15,7 @@ from config.keys import TOPIC_KEYS
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.tree import Tree
 from zookeeper.migration.znodes.content import DEFAULT, read_object, unreadable, write_object
-from zookeeper.migration.znodes.passwords import PasswordError, decrypted, encrypted
+from zookeeper.migration.znodes.passwords import PasswordError, decrypt, encrypt
 
 TOPIC_CONFIGS: Final = "/config/topics"
 BROKER_CONFIGS: Final = "/config/brokers"
@@ -69,7 +69,7 @@ def _decrypted(path: str, key: str, text: str, secret: str | None) -> str:
             f"{path} has {key}, encrypted, and the broker's property file has no password.encoder.secret to read it"
         )
     try:
-        return decrypted(text, secret)
+        return decrypt(text, secret)
     except PasswordError as error:
         raise MigrationError(f"{key} in {path} cannot be decrypted with password.encoder.secret: {error}") from None
 
@@ -122,8 +122,8 @@ def _encrypted(path: str, key: str, value: str, there: str | None, secret: str |
         raise MigrationError(f"{key} of {path} is a password: the old brokers need a password.encoder.secret for it")
     if there is not None:
         try:
-            if decrypted(there, secret) == value:
+            if decrypt(there, secret) == value:
                 return there
         except PasswordError:
             pass  # It was encrypted with another secret, and is written anew.
-    return encrypted(value, secret)
+    return encrypt(value, secret)

@@ -25,7 +25,7 @@ class PasswordError(Exception):
     """The text is no encrypted password, or was encrypted with another secret."""
 
 
-def decrypted(text: str, secret: str) -> str:
+def decrypt(text: str, secret: str) -> str:
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
     from cryptography.hazmat.primitives.padding import PKCS7
@@ -52,7 +52,7 @@ def decrypted(text: str, secret: str) -> str:
     return password
 
 
-def encrypted(password: str, secret: str) -> str:
+def encrypt(password: str, secret: str) -> str:
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.padding import PKCS7
 

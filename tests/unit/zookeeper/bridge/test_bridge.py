@@ -16,7 +16,7 @@ from tests.unit.zookeeper.bridge.model import CLUSTER_ID, TOPIC, ModelCluster, T
 from zookeeper.bridge.bridge import Bridge
 from zookeeper.bridge.brokers import plan_brokers
 from zookeeper.bridge.configs import noted_path
-from zookeeper.bridge.errors import Away, BridgeError, Overtaken
+from zookeeper.bridge.errors import BridgeError, DisconnectedError, VersionConflictError
 from zookeeper.bridge.plan import Snapshot
 from zookeeper.bridge.session import Session
 from zookeeper.bridge.tree import Tree
@@ -41,7 +41,7 @@ class World:
     def look(self) -> None:
         """Lets the bridge look until it has nothing more to do."""
         for _ in range(10):
-            if self.bridge.look():
+            if self.bridge.sync():
                 return
         raise AssertionError(f"no end: {self.said}")
 
@@ -254,20 +254,20 @@ def test_a_second_bridge_takes_over_when_the_first_one_ends(world: World) -> Non
     first, first_client = world.bridge, world.client
     world.begin()
     world.tool.delete_topic("orders")
-    assert world.bridge.look()
+    assert world.bridge.sync()
     assert "orders" in world.cluster.topics
     first_client.expire()
     world.look()
     assert "orders" not in world.cluster.topics
     assert world.tool.read("/controller_epoch") == 2
-    assert first.look()
+    assert first.sync()
     assert "another bridge works; waiting for its end" in world.said
 
 
 def test_whoever_was_taken_over_from_writes_nothing(world: World) -> None:
     world.tool.write("/controller_epoch", 2)
     world.cluster.create("new", [[1]])
-    with pytest.raises(Overtaken):
+    with pytest.raises(VersionConflictError):
         world.look()
     assert world.tool.names("/brokers/topics") == ["orders"]
 
@@ -275,7 +275,7 @@ def test_whoever_was_taken_over_from_writes_nothing(world: World) -> None:
 def test_a_lost_connection_and_a_lost_session_cost_nothing(world: World) -> None:
     world.client.lose()
     world.tool.create_topic("one", [[1]])
-    with pytest.raises(Away):
+    with pytest.raises(DisconnectedError):
         world.look()
     world.client.back()
     world.look()

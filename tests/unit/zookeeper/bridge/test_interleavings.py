@@ -16,7 +16,7 @@ from protocol.schema import Message
 from tests.support.zookeeper_in_memory import MemoryClient, MemoryZooKeeper
 from tests.unit.zookeeper.bridge.model import TOPIC, ModelCluster, Tool
 from zookeeper.bridge.bridge import Bridge
-from zookeeper.bridge.errors import Overtaken
+from zookeeper.bridge.errors import VersionConflictError
 from zookeeper.bridge.session import Session
 
 NAMES = ("a", "b", "c")
@@ -83,7 +83,7 @@ class World:
         self.created = self.deleted = 0
         """How many topics tools have asked for, and how many to delete."""
         self.begin()
-        self.bridge.look()
+        self.bridge.sync()
 
     def begin(self) -> None:
         self.mortal.left = 1 << 30
@@ -95,9 +95,9 @@ class World:
     def look(self) -> None:
         for _ in range(LOOKS_MAX):
             try:
-                if self.bridge.look():
+                if self.bridge.sync():
                     return
-            except (Overtaken, UnreachableError):
+            except (VersionConflictError, UnreachableError):
                 continue
             except Killed:
                 self.client.stop()
@@ -175,7 +175,7 @@ def test_both_sides_are_alike_in_the_end(seed: int) -> None:
     world.cluster.finish_moves()
     world.look()
     fresh = MemoryZooKeeper()
-    Bridge(Session(fresh.client(), lambda: None), world.cluster, Event(), "PLAINTEXT").look()
+    Bridge(Session(fresh.client(), lambda: None), world.cluster, Event(), "PLAINTEXT").sync()
     assert kafka_nodes(world.server) == kafka_nodes(fresh)
     creations = [each for each in world.cluster.asked if isinstance(each, CreateTopicsRequest)]
     deletions = [each for each in world.cluster.asked if isinstance(each, DeleteTopicsRequest)]

@@ -16,14 +16,14 @@ from config.node_config import NodeConfig
 from storage.files import make_dirs_durably
 from tests.support.memory_files import MemoryFiles
 from tests.support.zookeeper_in_memory import MemoryZooKeeper
-from zookeeper.bridge.errors import Away
+from zookeeper.bridge.errors import DisconnectedError
+from zookeeper.discovery.connection import ZooKeeperConfig, ZooKeeperConnection
 from zookeeper.discovery.disk import Disk
-from zookeeper.discovery.link import Access, Link
-from zookeeper.discovery.serving import Start
-from zookeeper.discovery.settings import OldSettings, Place
-from zookeeper.discovery.starting import Decision, Found, Join, Refuse
+from zookeeper.discovery.serving import Startup
+from zookeeper.discovery.settings import OldSettings, Placement
+from zookeeper.discovery.starting import Decision, FoundCluster, JoinCluster, Refuse
 
-ACCESS = Access("127.0.0.1:1/some/root")
+ACCESS = ZooKeeperConfig("127.0.0.1:1/some/root")
 SETTINGS = {"zookeeper.connect": ACCESS.address, "log.dirs": "/one,/two"}
 
 
@@ -54,7 +54,7 @@ class Client:
         return begin
 
 
-class MemoryLink(Link):
+class MemoryLink(ZooKeeperConnection):
     def __init__(self, server: MemoryZooKeeper, between: Callable[[], None]) -> None:
         super().__init__(ACCESS)
         self._new_client: Callable[[], Client] = lambda: Client(server, between)
@@ -78,19 +78,19 @@ class Machine:
         self._old = OldSettings({**given, **SETTINGS})
         files = MemoryFiles()
         make_dirs_durably(files, "/one")
-        self.disk = Disk(NodeConfig(self._old.completed(Place(0, Address("127.0.0.1", 1)))), files)
+        self.disk = Disk(NodeConfig(self._old.completed(Placement(0, Address("127.0.0.1", 1)))), files)
         self.is_busy = False
         self.restart()
 
     def restart(self) -> None:
         self.link = MemoryLink(self._world.server, self._between)
-        self._start = Start(self._old, self.disk, self.link, delay_s=0)
+        self._start = Startup(self._old, self.disk, self.link, delay_s=0)
         self.outcome: Decision | None = None
 
     def step(self) -> None:
         self.is_busy = True
         try:
-            with suppress(Away):
+            with suppress(DisconnectedError):
                 self._decide()
         except Death:
             self.link.close()
@@ -100,12 +100,12 @@ class Machine:
 
     def _decide(self) -> None:
         decision = self._start.step()
-        if isinstance(decision, Found | Join):
+        if isinstance(decision, FoundCluster | JoinCluster):
             self._between()
             if self._world.is_rough and self._world.random.random() < 0.3:
                 raise Death
             self._start.settle(decision, NodeConfig(self._old.completed(self._start.place(decision))))
-        if isinstance(decision, Found | Join | Refuse):
+        if isinstance(decision, FoundCluster | JoinCluster | Refuse):
             self.outcome = decision
 
     def _between(self) -> None:
@@ -115,7 +115,7 @@ class Machine:
             world.step()
         elif draw < 0.11:
             self.link.close()
-            raise Away
+            raise DisconnectedError
         elif draw < 0.12:
             raise Death
 
@@ -149,9 +149,9 @@ def test_one_cluster_begins(ids: tuple[int, ...]) -> None:
         for machine in founders:
             machine.restart()
             machine.step()
-        (going_on,) = (each for each in founders if isinstance(each.outcome, Join))
+        (going_on,) = (each for each in founders if isinstance(each.outcome, JoinCluster))
         identity, outcome = going_on.disk.identity(), going_on.outcome
-        assert identity is not None and isinstance(outcome, Join)
+        assert identity is not None and isinstance(outcome, JoinCluster)
         assert outcome.roster.voters == {identity.node_id: identity.directory}, seed
         # Without a delay, a node without an id takes a founder for lost as soon as its session has ended.
         assert len(founders) == 1 or ids[0] == -1, seed
@@ -171,6 +171,6 @@ def test_a_disk_with_other_data_is_refused(file: str, content: bytes, reason: st
     files = MemoryFiles()
     make_dirs_durably(files, file.rpartition("/")[0])
     files.write_bytes(file, content)
-    config = NodeConfig(OldSettings(SETTINGS).completed(Place(0, Address("localhost", 14092))))
+    config = NodeConfig(OldSettings(SETTINGS).completed(Placement(0, Address("localhost", 14092))))
     with pytest.raises(StartupError, match=reason):
         Disk(config, files).identity()

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from tests.unit.zookeeper.discovery.worlds import empty, member, roster, running
 from zookeeper.discovery.roster import View
-from zookeeper.discovery.running import LEADERLESS_S, YOUNG_MS, Aside, Keep, Standing, Step, tend
+from zookeeper.discovery.running import LEADERLESS_S, YOUNG_MS, KeepRoster, NodeState, StandAside, Step, next_action
 
 THREE = roster(1, 2, 3, founded_ms=1000)
 NOW_MS = 10 * YOUNG_MS
@@ -18,19 +18,19 @@ IN_OUR_PLACE = replace(YOUNG, replaces="old")
 BOTH_EMPTY = View(THREE, [empty(2), empty(3)])
 
 
-def node(*, leads: bool = False, **changes: Any) -> Standing:
-    return Standing(1, running(1, leads=leads), member(1, "d1"), THREE, THREE.voters, 3, 0.0, True, NOW_MS)._replace(
+def node(*, leads: bool = False, **changes: Any) -> NodeState:
+    return NodeState(1, running(1, leads=leads), member(1, "d1"), THREE, THREE.voters, 3, 0.0, True, NOW_MS)._replace(
         **changes
     )
 
 
-def alone(**changes: Any) -> Standing:
+def alone(**changes: Any) -> NodeState:
     return node(leaderless_s=LEADERLESS_S, **changes)
 
 
 def told(step: Step) -> str:
-    if not isinstance(step, Keep):
-        return "aside" if isinstance(step, Aside) else "stop"
+    if not isinstance(step, KeepRoster):
+        return "aside" if isinstance(step, StandAside) else "stop"
     roster = step.roster
     assert set(step.lost.values()) == set(roster.abandoned)
     over = f" over {roster.replaces}" if roster.replaces else ""
@@ -83,13 +83,13 @@ ROWS = {
 @pytest.mark.parametrize("name", ROWS)
 def test_the_outcome(name: str) -> None:
     own, view, expected = ROWS[name]
-    assert told(tend(own, view)) == expected
+    assert told(next_action(own, view)) == expected
 
 
 def test_nothing_is_written_while_nothing_changes() -> None:
-    assert tend(node(leads=True), View(THREE)) == Keep(THREE)
+    assert next_action(node(leads=True), View(THREE)) == KeepRoster(THREE)
 
 
 def test_no_id_of_a_registered_broker_is_given_out_again() -> None:
-    step = tend(node(highest_id=1007), View())
-    assert isinstance(step, Keep) and step.roster.highest_id == 1007
+    step = next_action(node(highest_id=1007), View())
+    assert isinstance(step, KeepRoster) and step.roster.highest_id == 1007

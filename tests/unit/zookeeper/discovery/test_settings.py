@@ -8,11 +8,11 @@ from client.addresses import Address
 from config.definition import ConfigError
 from config.gateway import service_bindings
 from config.properties import LoadedConfig, UsesZooKeeperError, load_node_config
-from zookeeper.discovery.keeper import advice
 from zookeeper.discovery.roster import Roster
-from zookeeper.discovery.settings import OldSettings, Place, access_of
+from zookeeper.discovery.roster_sync import advice
+from zookeeper.discovery.settings import OldSettings, Placement, access_of
 
-PLACE = Place(7, Address("10.0.0.2", 14092), [Address("other", 14092)])
+PLACE = Placement(7, Address("10.0.0.2", 14092), [Address("other", 14092)])
 JAAS = (
     'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="secret" user_a="secret";'
 )
@@ -32,7 +32,7 @@ def old(**environ: str) -> UsesZooKeeperError:
     return caught.value
 
 
-def loaded(place: Place = PLACE, /, **environ: str) -> LoadedConfig:
+def loaded(place: Placement = PLACE, /, **environ: str) -> LoadedConfig:
     settings = old(**environ)
     return settings.load(OldSettings(settings.given).completed(place))
 

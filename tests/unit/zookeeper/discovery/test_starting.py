@@ -7,29 +7,38 @@ from msgspec.structs import replace
 
 from tests.unit.zookeeper.discovery.worlds import ME, empty, member, roster, running
 from zookeeper.discovery.roster import MEMBERS_MAX, Presence, Roster, View
-from zookeeper.discovery.starting import UNNAMED_DELAYS, Decision, Found, Join, Newcomer, Refuse, Wait, decide
+from zookeeper.discovery.starting import (
+    UNNAMED_DELAYS,
+    Decision,
+    FoundCluster,
+    JoinCluster,
+    Refuse,
+    StartingNode,
+    Wait,
+    decide,
+)
 
 THREE = roster(1, 2, 3)
 GENERATED = roster(1001, 1002, 1003)
 LEADER = running(2, leads=True)
 
 
-def new(node_id: int | None, at: int | None = None) -> Newcomer:
+def new(node_id: int | None, at: int | None = None) -> StartingNode:
     """`at` is the node whose address it advertises."""
     own = replace(member(at or node_id, "new"), is_generated=node_id is None)
-    return Newcomer(Presence(ME, node_id, "new", None), own, Roster("fresh"))
+    return StartingNode(Presence(ME, node_id, "new", None), own, Roster("fresh"))
 
 
-def back(node_id: int, known: Roster = THREE) -> Newcomer:
-    return Newcomer(Presence(ME, node_id, f"d{node_id}", "old"), member(node_id, f"d{node_id}"), known)
+def back(node_id: int, known: Roster = THREE) -> StartingNode:
+    return StartingNode(Presence(ME, node_id, f"d{node_id}", "old"), member(node_id, f"d{node_id}"), known)
 
 
 def told(decision: Decision) -> str:
     match decision:
-        case Found():
+        case FoundCluster():
             roster = decision.roster
             return f"found {roster.cluster_id} as {decision.node_id} over {roster.replaces} after {decision.delays}"
-        case Join():
+        case JoinCluster():
             return f"join {decision.roster.cluster_id} as {decision.node_id}"
         case Wait():
             return f"wait for {decision.reason}"
@@ -132,13 +141,13 @@ def test_the_outcome(name: str) -> None:
 
 def test_a_founder_is_the_only_voter_and_member() -> None:
     decision = decide(new(1), View(THREE, [empty(2), empty(3)]))
-    assert isinstance(decision, Found)
+    assert isinstance(decision, FoundCluster)
     assert (decision.roster.voters, decision.roster.members) == ({1: "new"}, {1: new(1).member})
 
 
 def test_a_restart_leaves_its_address_and_restores_the_others() -> None:
     own = back(1)._replace(member=member(9, "d1"))
-    assert decide(own, View()) == Join(1, replace(THREE, members={**THREE.members, 1: member(9, "d1")}))
+    assert decide(own, View()) == JoinCluster(1, replace(THREE, members={**THREE.members, 1: member(9, "d1")}))
 
 
 def test_a_full_roster_forgets_absent_nodes_without_a_vote() -> None:

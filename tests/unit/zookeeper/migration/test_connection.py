@@ -10,8 +10,8 @@ from tests.unit.zookeeper.migration.breaking_client import Client
 from tests.unit.zookeeper.migration.trees import old_broker, recorded
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.errors import MigrationError
-from zookeeper.migration.giving_back import giving_back
 from zookeeper.migration.old_cluster import read_cluster, secrets_of
+from zookeeper.migration.rollback import plan_rollback
 from zookeeper.migration.state import check_stopped, claim, is_claimed
 from zookeeper.migration.tree import Tree
 
@@ -55,7 +55,7 @@ def test_changes_are_made_whenever_the_connection_breaks(
     server.nodes["/controller"] = (CLAIM, Stat(0, 0))
     tree = read()
     image = read_cluster(tree, BROKERS).image
-    changes = giving_back(tree, image, 40, secrets_of(BROKERS)).changes
+    changes = plan_rollback(tree, image, 40, secrets_of(BROKERS)).changes
     before, found = dict(server.nodes), []
     for call in (-1, 1, 2, 5):
         monkeypatch.setattr(Client, "breaks_at", call)

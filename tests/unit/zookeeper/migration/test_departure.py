@@ -13,7 +13,7 @@ from tests.support.zookeeper_in_memory import MemoryZooKeeper, Stat
 from zookeeper.migration.commands import give_up, migrate
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import Login
-from zookeeper.migration.plan import Wishes
+from zookeeper.migration.plan import MigrationOptions
 
 BROKER = b'{"endpoints":["PLAINTEXT://127.0.0.1:9092"],"port":9092,"host":"127.0.0.1","version":5}'
 
@@ -43,7 +43,7 @@ class Cluster:
 
     def migrate(self, out: str | None = None, controllers: Sequence[str] = ()) -> str:
         said: list[str] = []
-        migrate("zk:2181", Login(), self.configs, Wishes(controllers), out, self.files, said.append)
+        migrate("zk:2181", Login(), self.configs, MigrationOptions(controllers), out, self.files, said.append)
         return "\n".join(said)
 
     def written(self, out: str) -> dict[str, bytes]:

@@ -25,10 +25,10 @@ from protocol.acls import ResourceType as Kind
 from protocol.sasl.scram import SCRAM_SHA_512, keys_of, salted_password
 from tests.unit.zookeeper.migration.trees import VERSIONS, changed, old_broker, recorded, with_nodes
 from zookeeper.migration.errors import MigrationError
-from zookeeper.migration.giving_back import ROOTS, giving_back
 from zookeeper.migration.old_cluster import OldCluster, read_cluster, secrets_of
-from zookeeper.migration.plan import Wishes, describe, make_plan
+from zookeeper.migration.plan import MigrationOptions, describe, make_plan
 from zookeeper.migration.properties import OldBroker
+from zookeeper.migration.rollback import ROOTS, plan_rollback
 from zookeeper.migration.state import claim
 from zookeeper.migration.tree import Tree, Znode
 from zookeeper.migration.znodes.content import write_object
@@ -92,7 +92,7 @@ def test_records_make_the_same_image(tree: Tree) -> None:
 
 def test_given_back_at_once_nothing_but_epochs_has_changed(tree: Tree) -> None:
     image = cluster_of(tree).image
-    back = giving_back(away(tree), image, 40, secrets_of(BROKERS))
+    back = plan_rollback(away(tree), image, 40, secrets_of(BROKERS))
     assert not back.left_out
     given = changed(away(tree), back.changes)
     assert "/controller" not in given and given.nodes["/controller_epoch"].data == b"40"
@@ -135,11 +135,11 @@ def test_what_has_changed_since_is_given_back(tree: Tree) -> None:
         "producer_ids": type(image.producer_ids)(77_000),
     }
     now = msgspec.structs.replace(image, **changes)
-    given = changed(away(tree), giving_back(away(tree), now, 40, secrets_of(BROKERS)).changes)
+    given = changed(away(tree), plan_rollback(away(tree), now, 40, secrets_of(BROKERS)).changes)
     found = cluster_of(given).image
     assert without_epochs(found) == without_epochs(now)
     assert found.producer_ids == now.producer_ids
-    again = giving_back(Tree({**given.nodes, "/controller": Znode(claim("x"))}), now, 40, secrets_of(BROKERS))
+    again = plan_rollback(Tree({**given.nodes, "/controller": Znode(claim("x"))}), now, 40, secrets_of(BROKERS))
     assert [change.path for change in again.changes] == ["/controller"], "it is all there"
 
 
@@ -151,7 +151,7 @@ def test_settings_that_only_old_brokers_know_survive(tree: Tree) -> None:
     assert cluster.ignored_topic_settings == ["message.format.version"]
     times = {"message.timestamp.after.max.ms": "7", "message.timestamp.before.max.ms": "7"}
     assert cluster.image.configs.of_topic("settled") == {"retention.ms": "1", **times}
-    given = changed(away(tree), giving_back(away(tree), cluster.image, 40, secrets_of(BROKERS)).changes)
+    given = changed(away(tree), plan_rollback(away(tree), cluster.image, 40, secrets_of(BROKERS)).changes)
     assert json.loads(given.nodes[path].data)["config"] == {**config, **times}
 
 
@@ -167,7 +167,7 @@ def test_a_reassignment_goes_on(tree: Tree) -> None:
 
 def test_topics_that_are_being_deleted_stay_behind(tree: Tree) -> None:
     tree = with_nodes(tree, admin__delete_topics__orders="")
-    plan = make_plan(tree, BROKERS, Wishes())
+    plan = make_plan(tree, BROKERS, MigrationOptions())
     assert "orders" not in plan.cluster.image.topics.by_name
     assert any("being deleted, and left out: orders" in line for line in describe(plan))
 
@@ -182,7 +182,7 @@ def test_the_release_is_the_oldest_that_may_have_to_read(tree: Tree) -> None:
 def test_a_final_migration_is_not_undone(tree: Tree) -> None:
     image = cluster_of(tree).image
     with pytest.raises(MigrationError, match="made final"):
-        giving_back(away(tree), msgspec.structs.replace(image, configs=type(image.configs)({})), 40, {})
+        plan_rollback(away(tree), msgspec.structs.replace(image, configs=type(image.configs)({})), 40, {})
     assert all(root.startswith("/") for root in ROOTS)
 
 
@@ -194,26 +194,26 @@ SCRAM = {"security_inter_broker_protocol": "SASL_SSL", "sasl_mechanism_inter_bro
 @pytest.mark.parametrize(
     "brokers, wishes, reason",
     [
-        ([old_broker(1)], Wishes(), "replicas on 2, of which there is no property file.*--absent 2"),
-        ([old_broker(1), old_broker(1)], Wishes(), "are both of broker 1"),
-        (BROKERS, Wishes(["7"]), "no property file of broker 7"),
-        (BROKERS, Wishes(["one"]), "written ID or ID@HOST:PORT"),
-        (BROKERS, Wishes(protocol="TLS"), "must be one of PLAINTEXT, SSL"),
-        (UNNAMED, Wishes(), "does not say under which name"),
-        (OTHER_SECRET, Wishes(), "cannot be decrypted"),
-        ([old_broker(1, **SCRAM), old_broker(2)], Wishes(), "which controllers cannot"),
+        ([old_broker(1)], MigrationOptions(), "replicas on 2, of which there is no property file.*--absent 2"),
+        ([old_broker(1), old_broker(1)], MigrationOptions(), "are both of broker 1"),
+        (BROKERS, MigrationOptions(["7"]), "no property file of broker 7"),
+        (BROKERS, MigrationOptions(["one"]), "written ID or ID@HOST:PORT"),
+        (BROKERS, MigrationOptions(protocol="TLS"), "must be one of PLAINTEXT, SSL"),
+        (UNNAMED, MigrationOptions(), "does not say under which name"),
+        (OTHER_SECRET, MigrationOptions(), "cannot be decrypted"),
+        ([old_broker(1, **SCRAM), old_broker(2)], MigrationOptions(), "which controllers cannot"),
     ],
 )
-def test_plans_that_cannot_be(tree: Tree, brokers: list[OldBroker], wishes: Wishes, reason: str) -> None:
+def test_plans_that_cannot_be(tree: Tree, brokers: list[OldBroker], wishes: MigrationOptions, reason: str) -> None:
     with pytest.raises(MigrationError, match=reason):
         make_plan(tree, brokers, wishes)
 
 
 def test_three_controllers_or_one(tree: Tree) -> None:
-    assert [str(each) for each in make_plan(tree, BROKERS, Wishes()).voters] == ["1@host1:9093"]
+    assert [str(each) for each in make_plan(tree, BROKERS, MigrationOptions()).voters] == ["1@host1:9093"]
     five = [old_broker(number) for number in (9, 2, 1, 4, 5)]
-    assert [each.id for each in make_plan(tree, five, Wishes()).voters] == [1, 2, 4]
+    assert [each.id for each in make_plan(tree, five, MigrationOptions()).voters] == [1, 2, 4]
     on_one_host = [old_broker(each, listeners=f"PLAINTEXT://h:{9092 + each}") for each in (1, 2, 3)]
-    assert [each.port for each in make_plan(tree, on_one_host, Wishes()).voters] == [9096, 9097, 9098]
-    chosen = make_plan(tree, BROKERS, Wishes(["2@elsewhere:77", "1"])).voters
+    assert [each.port for each in make_plan(tree, on_one_host, MigrationOptions()).voters] == [9096, 9097, 9098]
+    chosen = make_plan(tree, BROKERS, MigrationOptions(["2@elsewhere:77", "1"])).voters
     assert [str(each) for each in chosen] == ["2@elsewhere:77", "1@host1:9093"]

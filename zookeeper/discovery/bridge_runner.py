@@ -9,19 +9,19 @@ from threading import Event, Thread
 from typing import TYPE_CHECKING, Final
 
 from config.node_config import NodeConfig
-from zookeeper.discovery.link import SESSION_S, Access
+from zookeeper.discovery.connection import SESSION_S, ZooKeeperConfig
 from zookeeper.discovery.roster import Member
 
 if TYPE_CHECKING:
     from kazoo.client import KazooClient
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 AGAIN_S: Final = 10.0
 
 
-class Bridging:
-    def __init__(self, config: NodeConfig, access: Access, member: Member, cluster_id: str) -> None:
+class BridgeRunner:
+    def __init__(self, config: NodeConfig, access: ZooKeeperConfig, member: Member, cluster_id: str) -> None:
         self._config = config
         self._access = access
         self._member = member
@@ -61,7 +61,7 @@ class Bridging:
         from client.settings import Settings, settings_of
         from zookeeper.bridge.bridge import Bridge
         from zookeeper.bridge.connecting import connect
-        from zookeeper.bridge.errors import Away, BridgeError, Overtaken
+        from zookeeper.bridge.errors import BridgeError, DisconnectedError, VersionConflictError
         from zookeeper.bridge.session import Session
 
         def sleep(seconds: float) -> None:
@@ -84,15 +84,15 @@ class Bridging:
             finally:
                 zookeeper.stop()
                 zookeeper.close()
-        except (BridgeError, ClientError, KazooException, Away, Overtaken, OSError) as error:
+        except (BridgeError, ClientError, KazooException, DisconnectedError, VersionConflictError, OSError) as error:
             why = str(error) or type(error).__name__
             if not stop.is_set() and why != self._said:
                 self._said = why
-                log.warning("tools that need ZooKeeper see no cluster there: %s", why)
+                logger.warning("tools that need ZooKeeper see no cluster there: %s", why)
 
     @staticmethod
     def _say_unless(stop: Event) -> Callable[[str], None]:
-        return lambda text: None if stop.is_set() else log.info("bridge: %s", text)
+        return lambda text: None if stop.is_set() else logger.info("bridge: %s", text)
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:

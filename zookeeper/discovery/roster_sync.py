@@ -22,22 +22,22 @@ from config.node_config import NodeConfig
 from config.zookeeper import CONNECT
 from protocol.ids import uuid_from_string, uuid_to_string
 from raft.voters import Address, ReplicaKey
-from zookeeper.bridge.errors import Away
-from zookeeper.discovery.bridging import Bridging
+from zookeeper.bridge.errors import DisconnectedError
+from zookeeper.discovery.auto_voters import maintain_voters
+from zookeeper.discovery.bridge_runner import BridgeRunner
+from zookeeper.discovery.connection import ZooKeeperConnection
 from zookeeper.discovery.disk import Disk
-from zookeeper.discovery.link import Link
 from zookeeper.discovery.roster import Presence, Roster, View
-from zookeeper.discovery.running import Aside, Keep, Standing, Stop, tend
-from zookeeper.discovery.seating import keep_seats
+from zookeeper.discovery.running import KeepRoster, NodeState, StandAside, Stop, next_action
 
 if TYPE_CHECKING:
     from broker.node.node import Node
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-LOOK_S: Final = 1.0
+POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
 """Between looks while this node starts, for at most HURRY_S."""
 HURRY_S: Final = 10.0
@@ -45,12 +45,12 @@ LEAVE_S: Final = 1.0
 NEWEST: Final = 5
 
 
-class Keeper:
+class RosterSync:
     def __init__(
         self,
         config: NodeConfig,
         given: Mapping[str, str],
-        link: Link,
+        link: ZooKeeperConnection,
         disk: Disk,
         presence: Presence,
         roster: Roster,
@@ -65,7 +65,7 @@ class Keeper:
         self._roster = roster
         self._member = roster.members[config.node_id]
         self._release_port = release_port
-        self._bridging = Bridging(config, link.access, self._member, roster.cluster_id)
+        self._bridging = BridgeRunner(config, link.access, self._member, roster.cluster_id)
         self._began_s = time.monotonic()
         self._was_listed = False
         self._has_advised = False
@@ -80,54 +80,54 @@ class Keeper:
         while not (self._node.is_wired and self._node.quorum.raft.is_started):
             await asyncio.sleep(HURRIED_S / 10)
         self._use_addresses()
-        seating = asyncio.ensure_future(keep_seats(self._node.quorum))
-        loop, news = asyncio.get_running_loop(), asyncio.Event()
+        seating = asyncio.ensure_future(maintain_voters(self._node.quorum))
+        loop, changed = asyncio.get_running_loop(), asyncio.Event()
 
         def wake() -> None:
             with suppress(RuntimeError):  # The loop has ended.
-                loop.call_soon_threadsafe(news.set)
+                loop.call_soon_threadsafe(changed.set)
 
         self._link.wake = wake
         try:
             while not seating.done():
-                news.clear()
-                is_settled = await self._look()
+                changed.clear()
+                is_settled = await self._poll()
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(news.wait(), LOOK_S if is_settled else HURRIED_S)
+                    await asyncio.wait_for(changed.wait(), POLL_INTERVAL_S if is_settled else HURRIED_S)
             await seating
         finally:
             seating.cancel()
             await _in_thread(self._bridging.stop, LEAVE_S)
 
-    async def _look(self) -> bool:
+    async def _poll(self) -> bool:
         """Returns whether the next look can wait."""
         view = View()
         try:
-            view = await _in_thread(self._link.look, self._presence.token)
+            view = await _in_thread(self._link.poll, self._presence.token)
             await self._follow(view)
-        except Away as error:
+        except DisconnectedError as error:
             self._bridging.stop()
-            self._tell(f"{error}. The cluster goes on with the last addresses")
+            self._report(f"{error}. The cluster goes on with the last addresses")
         is_settled = self._node.why_not_ready() is None and not view.waiting
         if is_settled and not self._has_advised:
             self._has_advised = True
-            log.info("%s", advice(self._given, self._config, self._roster))
+            logger.info("%s", advice(self._given, self._config, self._roster))
         return is_settled or time.monotonic() - self._began_s > HURRY_S
 
     async def _follow(self, view: View) -> None:
         own = self._standing(view)
-        match step := tend(own, view):
+        match step := next_action(own, view):
             case Stop():
                 raise StartupError(f"ZooKeeper at {self._link.access.address}: {step.reason}")
-            case Aside():
+            case StandAside():
                 self._bridging.stop()
-                self._tell(f"{step.reason}. This node goes on with the last addresses")
+                self._report(f"{step.reason}. This node goes on with the last addresses")
                 await _in_thread(self._link.hide)
-            case Keep() if step.roster == view.roster or await _in_thread(self._link.write, step.roster):
+            case KeepRoster() if step.roster == view.roster or await _in_thread(self._link.write, step.roster):
                 self._was_listed = True
-                self._tell(None)
+                self._report(None)
                 if view.roster is None or view.roster.cluster_id != step.roster.cluster_id:
-                    log.warning("ZooKeeper had lost cluster %s, and has it again", step.roster.cluster_id)
+                    logger.warning("ZooKeeper had lost cluster %s, and has it again", step.roster.cluster_id)
                 await self._keep(step)
                 await _in_thread(self._link.show, own.presence)
                 if not own.presence.leads:
@@ -137,10 +137,10 @@ class Keeper:
             case _:
                 pass  # Another node has changed the roster, and its watch has fired.
 
-    def _standing(self, view: View) -> Standing:
+    def _standing(self, view: View) -> NodeState:
         quorum = self._node.quorum
         raft = quorum.raft
-        return Standing(
+        return NodeState(
             self._config.node_id,
             replace(self._presence, leads=raft.is_leader, seen=view.waiting),
             self._member,
@@ -152,13 +152,13 @@ class Keeper:
             now_ms=round(time.time() * 1000),
         )
 
-    async def _keep(self, step: Keep) -> None:
+    async def _keep(self, step: KeepRoster) -> None:
         if step.roster != self._roster:
             self._roster = step.roster
             self._use_addresses()
             await _in_thread(self._disk.remember, step.roster)
         if step.lost:
-            log.warning(
+            logger.warning(
                 "voters %s have come back with empty disks, so this node goes on as the only voter, and they join "
                 "again. Changes of the metadata that only they had are lost",
                 ", ".join(map(str, step.lost)),
@@ -173,12 +173,12 @@ class Keeper:
         addresses = {each: Address(*member.controller) for each, member in roster.members.items() if each in wanted}
         self._node.quorum.raft.use_addresses(addresses)
 
-    def _tell(self, trouble: str | None) -> None:
+    def _report(self, trouble: str | None) -> None:
         where = f"ZooKeeper at {self._link.access.address}"
         if trouble is not None and self._trouble is None:
-            log.warning("%s: %s", where, trouble)
+            logger.warning("%s: %s", where, trouble)
         elif trouble is None and self._trouble is not None:
-            log.info("%s is in use again", where)
+            logger.info("%s is in use again", where)
         self._trouble = trouble
 
 

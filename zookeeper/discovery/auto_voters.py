@@ -18,7 +18,7 @@ from raft.voters import Address, Endpoints, ReplicaKey, VoterNode
 if TYPE_CHECKING:
     from broker.node.quorum_member import QuorumMember
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 LOOK_S: Final = 0.5
 _DESCRIBE: Final = DescribeQuorumRequest(
@@ -30,7 +30,7 @@ _DESCRIBE: Final = DescribeQuorumRequest(
 )
 
 
-async def keep_seats(quorum: QuorumMember) -> None:
+async def maintain_voters(quorum: QuorumMember) -> None:
     epoch, since_ms = -1, 0.0
     while True:
         await asyncio.sleep(LOOK_S)
@@ -38,7 +38,7 @@ async def keep_seats(quorum: QuorumMember) -> None:
             epoch, since_ms = quorum.raft.leader_and_epoch.epoch, time.time() * 1000
         with suppress(ApiError):  # The node stops.
             while quorum.raft.is_leader and (change := await _next(quorum, since_ms)) and await _make(quorum, change):
-                log.info("%s %s", change.key, "becomes a voter" if change.is_added else "is no longer a voter")
+                logger.info("%s %s", change.key, "becomes a voter" if change.is_added else "is no longer a voter")
 
 
 async def _next(quorum: QuorumMember, leads_since_ms: float) -> VoterChange | None:

@@ -23,10 +23,10 @@ from zookeeper.migration.znodes.configs import BROKER_CONFIGS, TOPIC_CONFIGS
 from zookeeper.migration.znodes.content import DEFAULT
 from zookeeper.migration.znodes.quotas import path_of, quota_texts
 
-TOPICS_A_LOOK: Final = 200
+TOPICS_PER_POLL: Final = 200
 """Topics whose settings are read again at one look."""
 TOPICS_A_REQUEST: Final = 500
-LOOKS_AFTER_CHANGE: Final = 3
+POLLS_AFTER_CHANGE: Final = 3
 """So often settings are read after they were altered: the first broker that is asked may not know yet."""
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2
@@ -34,7 +34,7 @@ OF_ALL_BROKERS: Final = 3
 """Where a value comes from, in DescribeConfigs."""
 
 
-class Reading:
+class ClusterReader:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._configs: dict[str, Config] = {}
@@ -47,9 +47,9 @@ class Reading:
     def altered(self, path: str) -> None:
         """Has the settings that stand in this node read at the next looks. What was known of them is out of date."""
         self._configs.pop(path, None)
-        self._altered[path] = LOOKS_AFTER_CHANGE
+        self._altered[path] = POLLS_AFTER_CHANGE
 
-    def look(self) -> Snapshot:
+    def poll(self) -> Snapshot:
         """Raises ClientError."""
         # What is over here has its replicas in the topics, which are asked for later.
         under_way = reassignments(self._client)
@@ -82,7 +82,7 @@ class Reading:
     def _read_topics(self, new: set[str], altered: Iterable[str]) -> None:
         if not self._turn:
             self._turn = [path for path in self._configs if path.startswith(TOPIC_CONFIGS)]
-        turn, self._turn = self._turn[:TOPICS_A_LOOK], self._turn[TOPICS_A_LOOK:]
+        turn, self._turn = self._turn[:TOPICS_PER_POLL], self._turn[TOPICS_PER_POLL:]
         known = {path.removeprefix(f"{TOPIC_CONFIGS}/") for path in (*turn, *altered) if path.startswith(TOPIC_CONFIGS)}
         names = sorted(new | known)
         for start in range(0, len(names), TOPICS_A_REQUEST):

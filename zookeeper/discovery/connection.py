@@ -31,7 +31,7 @@ from kazoo.security import CREATOR_ALL_ACL, READ_ACL_UNSAFE
 
 from broker.network.reachability import cause_of
 from client.zookeeper import ROSTER
-from zookeeper.bridge.errors import Away
+from zookeeper.bridge.errors import DisconnectedError
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
 from zookeeper.discovery.roster import NODES, Presence, Roster, View
 from zookeeper.migration.kazoo_client import INVALID_ACL, LOST, Login, inherit_acl, new_client
@@ -49,11 +49,11 @@ _NEEDS_LOGIN: Final = (
 )
 
 
-class Denied(Away):
+class AccessDeniedError(DisconnectedError):
     """ZooKeeper answers, but cannot be used as it is. Waiting does not help."""
 
 
-class Access(NamedTuple):
+class ZooKeeperConfig(NamedTuple):
     address: str
     """HOST:PORT,HOST:PORT/CHROOT"""
     login: Login = Login()
@@ -61,8 +61,8 @@ class Access(NamedTuple):
     """zookeeper.set.acl: only this login may change new znodes."""
 
 
-class Link:
-    def __init__(self, access: Access) -> None:
+class ZooKeeperConnection:
+    def __init__(self, access: ZooKeeperConfig) -> None:
         """Raises ValueError for the address."""
         self.access = access
         self.wake: Callable[[], None] = lambda: None
@@ -81,15 +81,15 @@ class Link:
         self.local_host: str | None = None
         """This machine's address on the way to ZooKeeper."""
 
-    def look(self, token: str) -> View:
+    def poll(self, token: str) -> View:
         """Raises Away."""
         with self._connected() as client:
-            found = _answer(client.get_async(self._root + ROSTER, watch=self._on_change))
-            tokens = _answer(client.get_children_async(self._root + NODES, watch=self._on_change)) or []
+            found = _wait_for_result(client.get_async(self._root + ROSTER, watch=self._on_change))
+            tokens = _wait_for_result(client.get_children_async(self._root + NODES, watch=self._on_change)) or []
             if token not in tokens:
                 self._shown = None
             asked = [client.get_async(self._path(each), watch=self._on_change) for each in tokens if each != token]
-            others = [_decoded(each[0], Presence) for each in map(_answer, asked) if each is not None]
+            others = [_decoded(each[0], Presence) for each in map(_wait_for_result, asked) if each is not None]
             self._version = None if found is None else found[1].version
             return View(found and _decoded(found[0], Roster), others, *self._occupant(client))
 
@@ -99,9 +99,9 @@ class Link:
         cluster = client.get_async(self._root + CLUSTER_ID)
         folders = [client.exists_async(self._root + each) for each in (BROKERS, TOPICS)]
         after = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
-        is_active, has_bridge = (any(map(_answer, pair)) for pair in zip(before, after, strict=True))
-        has_brokers, has_topics = (stat is not None and stat.numChildren > 0 for stat in map(_answer, folders))
-        found = _answer(cluster)
+        is_active, has_bridge = (any(map(_wait_for_result, pair)) for pair in zip(before, after, strict=True))
+        has_brokers, has_topics = (stat is not None and stat.numChildren > 0 for stat in map(_wait_for_result, folders))
+        found = _wait_for_result(cluster)
         shown_id = None if found is None else str(content(found[0] or b"").get("id"))
         return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
 
@@ -123,7 +123,7 @@ class Link:
         with self._connected() as client:
             path, data = self._path(presence.token), msgspec.json.encode(presence)
             if self._shown is None:
-                _answer(client.delete_async(path))  # of an earlier session, with which it would go
+                _wait_for_result(client.delete_async(path))  # of an earlier session, with which it would go
                 self._create(client, path, data, is_ephemeral=True)
             elif self._shown != presence:
                 client.set_async(path, data).get(timeout=ANSWER_S)
@@ -133,7 +133,7 @@ class Link:
         """Raises Away."""
         if self._shown is not None:
             with self._connected() as client:
-                _answer(client.delete_async(self._path(self._shown.token)))
+                _wait_for_result(client.delete_async(self._path(self._shown.token)))
                 self._shown = None
 
     def close(self, wait_s: float = 0.0) -> None:
@@ -153,7 +153,7 @@ class Link:
     def _create(self, client: KazooClient, path: str, data: bytes, *, is_ephemeral: bool = False) -> None:
         """Creates missing parents too. New znodes get the rights of the one above."""
         parent = path.rpartition("/")[0] or "/"
-        if _answer(client.exists_async(parent)) is None:
+        if _wait_for_result(client.exists_async(parent)) is None:
             with suppress(NodeExistsError):
                 self._create(client, parent, b"")
         acl = [*CREATOR_ALL_ACL, *READ_ACL_UNSAFE]
@@ -172,13 +172,15 @@ class Link:
             yield client
         except (NoAuthError, AuthFailedError, SessionClosedRequireSaslError) as error:
             self.close()
-            raise Denied("it refuses this login: name a JAAS file with a section Client in KAFKA_OPTS") from error
+            raise AccessDeniedError(
+                "it refuses this login: name a JAAS file with a section Client in KAFKA_OPTS"
+            ) from error
         except InvalidACLError as error:
             self.close()
-            raise Denied(_NEEDS_LOGIN if self.access.sets_acl else INVALID_ACL) from error
+            raise AccessDeniedError(_NEEDS_LOGIN if self.access.sets_acl else INVALID_ACL) from error
         except (KazooException, KazooTimeoutError, OSError) as error:
             self.close()
-            raise Away(_describe_failure(error)) from error
+            raise DisconnectedError(_describe_failure(error)) from error
 
     def _connect(self) -> None:
         self.local_host = self._probe()
@@ -208,7 +210,7 @@ def _local_host(server: tuple[str, int]) -> str:
         return str(connection.getsockname()[0])
 
 
-def _answer(asked: Any) -> Any:
+def _wait_for_result(asked: Any) -> Any:
     """Returns None if there is no such znode."""
     try:
         return asked.get(timeout=ANSWER_S)
@@ -220,7 +222,9 @@ def _decoded(data: bytes | None, kind: type[Any]) -> Any:
     try:
         return msgspec.json.decode(data or b"", type=kind)
     except msgspec.DecodeError as error:
-        raise Denied(f"a znode below /barnabas cannot be read ({error}): remove it, or use another chroot") from None
+        raise AccessDeniedError(
+            f"a znode below /barnabas cannot be read ({error}): remove it, or use another chroot"
+        ) from None
 
 
 def _end(client: KazooClient) -> None:

@@ -16,7 +16,7 @@ from config.broker_changes import find_broker_key
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS
 from zookeeper.bridge.configs import QUOTA_TYPES, quota_entity
-from zookeeper.bridge.plan import AddPartitions, Alter, CreateTopic, DeleteTopic, Elect, Reassign, Request
+from zookeeper.bridge.plan import AddPartitions, Alter, CreateTopic, DeleteTopic, Elect, Operation, Reassign
 from zookeeper.migration.znodes.configs import BROKER_CONFIGS, TOPIC_CONFIGS
 from zookeeper.migration.znodes.content import DEFAULT
 
@@ -25,16 +25,16 @@ _PASSWORDS: Final = (
 )
 
 
-class Impossible(ClientError):
+class InvalidRequestError(ClientError):
     """No cluster could do it. The text says why."""
 
 
-def carry_out(request: Request, client: Client) -> list[str]:
+def execute(request: Operation, client: Client) -> list[str]:
     """Does what a tool wants. Returns what of it was refused, for people to read; raises ClientError where all was."""
     match request:
         case CreateTopic():
             if not request.assignment:
-                raise Impossible("its node does not give replicas to partitions from 0 on")
+                raise InvalidRequestError("its node does not give replicas to partitions from 0 on")
             try:
                 create_topic(client, NewTopic(request.name, assignment=request.assignment, configs=request.config))
             except RefusedError as error:
@@ -66,7 +66,7 @@ def _alter(request: Alter, client: Client) -> list[str]:
         for key in request.changes:
             found = find_broker_key(key)
             if found is not None and found.is_sensitive:
-                raise Impossible(
+                raise InvalidRequestError(
                     f"{key} is encrypted there for brokers of Apache Kafka: set it with kafka-configs here"
                 )
     type_ = TOPIC if folder == TOPIC_CONFIGS else BROKER
@@ -82,15 +82,15 @@ def _alter_quotas(request: Alter, client: Client) -> list[str]:
             try:
                 changes[key] = float(text)
             except ValueError:
-                raise Impossible(f"{key}={text} is no number") from None
+                raise InvalidRequestError(f"{key}={text} is no number") from None
     deletions = [key for key in request.deletions if key not in MECHANISMS]
     if not changes and not deletions:
-        raise Impossible(refused[0])
+        raise InvalidRequestError(refused[0])
     alter_quotas(client, quota_entity(request.path), changes, deletions)
     return refused
 
 
-def described(request: Request) -> str:
+def describe_request(request: Operation) -> str:
     """Returns what is wanted, for people to read."""
     match request:
         case CreateTopic():

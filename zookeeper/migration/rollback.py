@@ -45,13 +45,13 @@ ROOTS: Final = (
 """All below these nodes is the cluster's metadata."""
 
 
-class Return(NamedTuple):
+class Rollback(NamedTuple):
     changes: list[Change]
     left_out: list[str]
     """Nodes that brokers of that release have no place for."""
 
 
-def giving_back(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) -> Return:
+def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) -> Rollback:
     """`last_epoch` is the last one of the cluster's metadata quorum. Raises MigrationError if the cluster stays."""
     if COMPATIBLE_RELEASE not in image.configs.of(CLUSTER_DEFAULT):
         raise MigrationError(
@@ -67,10 +67,10 @@ def giving_back(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secr
         else:
             left_out.append(path)
     changes = [*_removals(tree, wanted), *_writes(tree, wanted), Change(CONTROLLER, None)]
-    return Return(changes, left_out)
+    return Rollback(changes, left_out)
 
 
-def describe_return(tree: Tree, image: MetadataImage, back: Return) -> Iterator[str]:
+def describe_rollback(tree: Tree, image: MetadataImage, back: Rollback) -> Iterator[str]:
     """Yields in lines what changes in ZooKeeper, and what is left to do on the brokers' hosts."""
     now, before = image.topics.by_name.keys(), set(tree.children(TOPICS))
     yield f"topics       {len(now)}: {len(now - before)} new, {len(before - now)} deleted since"

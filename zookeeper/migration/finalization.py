@@ -43,8 +43,8 @@ def finalize(client: Client, say: Callable[[str], None]) -> None:
 
 def _finalized(client: Client) -> dict[str, int]:
     request = ApiVersionsRequest(client_software_name="barnabas", client_software_version="1")
-    answer = client.retry(lambda: client.ask(request, ApiVersionsResponse))
-    return {feature.name: feature.max_version_level for feature in answer.finalized_features}
+    response = client.retry(lambda: client.ask(request, ApiVersionsResponse))
+    return {feature.name: feature.max_version_level for feature in response.finalized_features}
 
 
 def _raise(client: Client, levels: dict[str, int]) -> None:
@@ -52,5 +52,5 @@ def _raise(client: Client, levels: dict[str, int]) -> None:
         UpdateFeaturesRequest.FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=UPGRADE)
         for name, level in levels.items()
     ]
-    answer = client.ask(UpdateFeaturesRequest(feature_updates=updates), UpdateFeaturesResponse, CONTROLLER)
-    check(answer.error_code, answer.error_message)
+    response = client.ask(UpdateFeaturesRequest(feature_updates=updates), UpdateFeaturesResponse, CONTROLLER)
+    check(response.error_code, response.error_message)

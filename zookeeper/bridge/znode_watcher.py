@@ -14,7 +14,7 @@ from zookeeper.bridge.brokers import FOLDERS
 from zookeeper.bridge.configs import CHANGES, noted_path
 from zookeeper.bridge.elections import ELECTIONS
 from zookeeper.bridge.session import Session
-from zookeeper.bridge.tree import SEEN, Node, Tree, above
+from zookeeper.bridge.tree import SEEN, Node, Tree, ancestors
 from zookeeper.migration.kazoo_client import ANY_VERSION, Change
 from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID, CONTROLLER
 from zookeeper.migration.znodes.configs import BROKER_CONFIGS, TOPIC_CONFIGS
@@ -26,7 +26,7 @@ CONFIG_FOLDERS: Final = (TOPIC_CONFIGS, BROKER_CONFIGS, USERS, CLIENTS, ADDRESSE
 WATCHED: Final = (BROKERS, TOPICS, DELETED_TOPICS, CHANGES, "/admin")
 
 
-class News(NamedTuple):
+class ChangedZnodes(NamedTuple):
     """What may have changed on this side."""
 
     topics: set[str]
@@ -35,19 +35,19 @@ class News(NamedTuple):
     """The end of the notes that told of settings, once these were looked at."""
 
 
-class Watching:
+class ZnodeWatcher:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._watched: set[str] = set()
         """Topics whose node the session tells of."""
         self.tree = Tree()
 
-    def look(self) -> News:
+    def poll(self) -> ChangedZnodes:
         """Brings the tree up to date, and returns what may have changed in it. Raises Away."""
         changed = self._session.changed()
         if self._session.has_watches:
             self._watched -= {path.rpartition("/")[2] for path in changed}
-            return self._look_again()
+            return self._read_changes()
         self._session.has_watches = True
         try:
             return self._read_all()
@@ -55,7 +55,7 @@ class Watching:
             self._session.has_watches = False
             raise
 
-    def _read_all(self) -> News:
+    def _read_all(self) -> ChangedZnodes:
         self.tree = Tree()
         self._watched.clear()
         self._read([*FOLDERS, *SINGLE])
@@ -68,7 +68,7 @@ class Watching:
         self._read([*configs, *of_users])
         self._read(f"{SEEN}/{name}" for _, all_ in self._session.names([SEEN]) for name in all_)
         notes = [Change(f"{CHANGES}/{name}", None, ANY_VERSION) for name in names.get(CHANGES, [])]
-        return News(self.topics(), self.configs(), notes)
+        return ChangedZnodes(self.topics(), self.configs(), notes)
 
     def topics(self) -> set[str]:
         """Returns the names of all that the tree has."""
@@ -83,7 +83,7 @@ class Watching:
             for name in self.tree.children(f"{USERS}/{user}/clients")
         }
 
-    def _look_again(self) -> News:
+    def _read_changes(self) -> ChangedZnodes:
         names = dict(self._session.names(WATCHED, watch=True))
         admin = names.get("/admin", [])
         for path in (REASSIGNMENTS, ELECTIONS):
@@ -100,8 +100,8 @@ class Watching:
         noted = (noted_path(node.data) for _, node in self._session.get(notes))
         # Whoever makes a topic writes its settings first, and leaves no note.
         configs = {path for path in noted if path is not None} | {f"{TOPIC_CONFIGS}/{name}" for name in topics}
-        self._read_anew({each for path in configs for each in (*above(path), path)})
-        return News(
+        self._read_anew({each for path in configs for each in (*ancestors(path), path)})
+        return ChangedZnodes(
             topics | {*names.get(DELETED_TOPICS, [])}, configs, [Change(path, None, ANY_VERSION) for path in notes]
         )
 
