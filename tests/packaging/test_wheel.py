@@ -12,6 +12,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 from barnabas import __version__
 from barnabas.__main__ import PACKAGES as APP_PACKAGES
@@ -135,3 +136,11 @@ def test_own_packages(kafka):
 def test_the_fixtures_work_beside_the_users_own_packages(environment: Path, tmp_path: Path) -> None:
     (tmp_path / "test_owners.py").write_text(IN_TESTS_OF_OTHERS)
     assert "1 passed" in run(environment / "bin" / "python", "-m", "pytest", "--rootdir", tmp_path, tmp_path)
+
+
+def test_python_3_15_gets_every_library_but_lz4():
+    """lz4 has no wheel for 3.15. tests/unit/protocol/records/test_compression.py shows that cramjam replaces it."""
+    listed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
+    system = {"python_version": "3.15", "platform_machine": "x86_64", "sys_platform": "linux"}
+    requirements = map(Requirement, listed["dependencies"])
+    assert [each.name for each in requirements if each.marker and not each.marker.evaluate(system)] == ["lz4"]
