@@ -13,12 +13,12 @@ How the log survives a crash:
 - Appends stop before the disk is full, so that metadata and checkpoints can still be written (disk_space.py).
 - A failed sync is never tried again: the directory stays offline until the node restarts.
 - New files and renames are durable with the next flush of their directory, and so is the topic's id of a new log. A log
-  with records but without that id was never flushed before an unclean stop, and is renamed as stray, as in Kafka.
+  with records but without that id was never flushed before an unclean shutdown, and is renamed as stray, as in Kafka.
 - Checkpoints are written under a temporary name, synced and renamed. They are never newer than the log.
-- A clean stop flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start removes
-  that mark before it touches a log.
-- After an unclean stop, recovery reads every log from its recovery point, checks the batches, truncates after the last
-  valid one, and rebuilds indexes, producer state and leader epochs.
+- A clean shutdown flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start
+  removes that mark before it touches a log.
+- After an unclean shutdown, recovery reads every log from its recovery point, checks the batches, truncates after the
+  last valid one, and rebuilds indexes, producer state and leader epochs.
 - Missing offsets are legal in every log, because Apache Kafka may have compacted it. A segment has a mark until it is
   synced, and that mark tells a torn end from such a gap.
 - Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files are left alone.

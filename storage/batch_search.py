@@ -36,7 +36,7 @@ class BatchLocation(NamedTuple):
 
 
 def find_batch(file: File, position: int, end: int, offset: int, wait: bool, name: str) -> BatchLocation | None:
-    """Find the first batch that ends at or behind `offset`, from the one at `position` on; None if there is none.
+    """Finds the first batch that ends at or after `offset`, from the one at `position` on; None if there is none.
 
     Without `wait`, BlockingIOError is raised instead of waiting for the disk. Raises ApiError(CORRUPT_MESSAGE) where
     one batch does not lead to the next; `name` is for the error.
@@ -67,7 +67,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
 
 
 def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tuple[int, int]:
-    """Follow the headers from the batch at `position` up to `end`. Returns the next offset, which is `next_offset` if
+    """Follows the headers from the batch at `position` up to `end`. Returns the next offset, which is `next_offset` if
     there is no batch, and where the last whole batch ends."""
     while position < end:
         data = file.pread(min(_SEARCH_BYTES, end - position), position)
@@ -86,7 +86,7 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def batches_of(file: File, position: int, end: int, name: str) -> Iterator[RecordBatch]:
-    """Yield the batches from `position` on, where one must start. Raises ApiError(CORRUPT_MESSAGE) where they break
+    """Yields the batches from `position` on, where one must start. Raises ApiError(CORRUPT_MESSAGE) where they break
     off; `name` is for the error.
 
     A batch's `position` is its place in the file.

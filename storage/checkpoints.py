@@ -136,7 +136,7 @@ def encode_clean_shutdown(broker_epoch: int) -> bytes:
 
 
 def decode_clean_shutdown(data: bytes) -> int | None:
-    """Return the broker epoch. Returns None if the file does not tell it, as with Kafka before 4.0; it still marks a
+    """Returns the broker epoch. Returns None if the file does not tell it, as with Kafka before 4.0; it still marks a
     clean shutdown."""
     try:
         content = json.loads(data)

@@ -12,9 +12,9 @@ of one directory that write its checkpoints (CheckpointJob, LoadJob) must run in
 directory.
 
 What a checkpoint on disk says must never be newer than the log it is read for: before a log is truncated below it, or
-made anew under an old name, it is rewritten (`checkpoint_before_truncation`, `begin_create`). So recovery may trust it.
+recreated under an old name, it is rewritten (`checkpoint_before_truncation`, `begin_create`). So recovery may trust it.
 
-A directory that fails goes offline with all its logs; the others go on. Kafka's counterpart: LogManager; KIP-112,
+A directory that fails goes offline with all its logs; the others continue. Kafka's counterpart: LogManager; KIP-112,
 KIP-858.
 """
 
@@ -150,13 +150,13 @@ class LogDirectories:
         return [directory for directory in self.directories.values() if not directory.is_online]
 
     def verify_identity(self, cluster_id: str | None, node_id: int) -> str:
-        """Return the cluster's id. DirectoryError unless every directory was formatted for this node of this cluster
+        """Returns the cluster's id. DirectoryError unless every directory was formatted for this node of this cluster
         (None: of any cluster, but one)."""
         found = {directory.path: directory.meta_properties for directory in self.online}
         return verify_identity(found, cluster_id, node_id)
 
     def ensure_ids(self) -> None:
-        """Give an id to each directory that has none, because it was formatted before KIP-858. Call `verify_identity`
+        """Gives an id to each directory that has none, because it was formatted before KIP-858. Call `verify_identity`
         first."""
         for directory in self.online:
             properties = directory.meta_properties
@@ -178,8 +178,8 @@ class LogDirectories:
         return self.directories[log.log_dir]
 
     def disk_usage(self, path: str) -> tuple[int, int]:
-        """Return how many bytes the volume has, and how many of them are left to us: none if the directory
-        rejects records. This may wait for the disk."""
+        """Returns how many bytes the volume has, and how many of them are left to us: none if the directory rejects
+        records. This may block on the disk."""
         space = self.directories[path].space
         total, free = space.measure()
         return total, 0 if space.is_full else free
@@ -193,8 +193,8 @@ class LogDirectories:
     # failing
 
     def fail(self, path: str, failure: StorageError) -> list[TopicPartition]:
-        """Stop using the directory at `path`, and return the partitions that are lost with it. Raises DirectoryError if
-        it was the last one."""
+        """Stops using the directory at `path`, and returns the partitions that are lost with it. Raises DirectoryError
+        if it was the last one."""
         directory = self.directories[path]
         if not directory.is_online:
             return []
@@ -223,7 +223,7 @@ class LogDirectories:
     # loading
 
     def broker_epoch_at_clean_shutdown(self) -> int | None:
-        """Return the broker epoch in which all directories were left; None unless each of them was left cleanly
+        """Returns the broker epoch in which all directories were left; None unless each of them was left cleanly
         (KIP-966)."""
         epochs = set()
         for directory in self.directories.values():
@@ -237,7 +237,7 @@ class LogDirectories:
         return epochs.pop() if len(epochs) == 1 else None
 
     def begin_load(self, config_of: Callable[[str], LogConfig], now_ms: int) -> list[LoadJob]:
-        """Return jobs that open the logs; they may run in any order. This reads the small files and lists the
+        """Returns jobs that open the logs; they may run in any order. This reads the small files and lists the
         directories."""
         jobs = []
         for directory in self.online:
@@ -255,7 +255,7 @@ class LogDirectories:
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
         directory.had_clean_shutdown = files.exists(marker)
         if directory.had_clean_shutdown:
-            # The mark goes before the first log is touched: a crash from now on is an unclean stop (KAFKA-10471).
+            # The mark goes before the first log is touched: a crash from now on is an unclean shutdown (KAFKA-10471).
             files.remove(marker)
         files.sync_dir(directory.path)
         directory.recovery_points = self._read_offsets(directory, checkpoints.RECOVERY_POINT_CHECKPOINT)
@@ -300,7 +300,7 @@ class LogDirectories:
             return {}
 
     def loaded(self, job: LoadJob) -> Log | None:
-        """Take the log of a job that has run. Returns None if the log was refused or its directory has failed.
+        """Takes the log of a job that has run. Returns None if the log was refused or its directory has failed.
 
         Raises DirectoryError where the node must not start: a partition has two logs, no descriptors are left, or the
         disk is full.
@@ -347,7 +347,7 @@ class LogDirectories:
             self._not_loaded(topic_partition, directory, CorruptLogError(directory.path, str(failure)))
 
     def end_load(self) -> None:
-        """Finish loading, once all jobs of `begin_load` have been through `loaded`."""
+        """Finishes loading, once all jobs of `begin_load` have been through `loaded`."""
         for directory in self.online:
             directory.is_loaded = True
 
@@ -376,7 +376,7 @@ class LogDirectories:
         directory: LogDirectory | None = None,
         is_future: bool = False,
     ) -> LoadJob:
-        """Return a job that makes an empty log, in the directory with the fewest logs unless one is given. `loaded`
+        """Returns a job that makes an empty log, in the directory with the fewest logs unless one is given. `loaded`
         takes the log."""
         assert topic_partition not in (self.future_logs if is_future else self.logs), topic_partition
         if topic_partition in self.corrupt:
@@ -415,8 +415,8 @@ class LogDirectories:
         return log
 
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
-        """Rename the log's directory, for `take_deletions` to remove later. Returns the log directory it was in. The
-        checkpoints of that one still name the log, and the caller has them written anew some time, for any number of
+        """Renames the log's directory, for `take_deletions` to remove later. Returns the log directory it was in. The
+        checkpoints of that one still name the log, and the caller has them written again some time, for any number of
         logs at once.
 
         Returns None if there is no such log; raises StorageError if it may be in a directory that is offline.
@@ -426,7 +426,7 @@ class LogDirectories:
     def mark_stray(
         self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False
     ) -> LogDirectory | None:
-        """Keep the log under another name, because its partition is not this broker's. Returns as `delete` does."""
+        """Keeps the log under another name, because its partition is not this broker's. Returns as `delete` does."""
         return self._set_aside(topic_partition, DirectoryKind.STRAY, now_ms, is_future)
 
     def _set_aside(
@@ -563,7 +563,7 @@ class LogDirectories:
         return self._checkpoint(directory)
 
     def checkpoint_before_truncation(self, log: Log, offset: int) -> CheckpointJob | None:
-        """Return a job to run before `log.truncate_to(offset)`; None if the checkpoints do not go beyond that offset
+        """Returns a job to run before `log.truncate_to(offset)`; None if the checkpoints do not go beyond that offset
         anyway. From here on no checkpoint says more of this log, even one that is made for another log before the
         truncation."""
         directory = self.of(log)
@@ -597,12 +597,12 @@ class LogDirectories:
     # stopping
 
     def begin_close(self, now_ms: int) -> list[CloseJob]:
-        """Return jobs that close the logs, in any order. `end_close` follows."""
+        """Returns jobs that close the logs, in any order. `end_close` follows."""
         return [CloseJob(log, now_ms) for log in self.all_logs()]
 
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:
-        """Write the checkpoints, mark the directories in which every log was closed well as cleanly stopped, and
-        release the locks."""
+        """Writes the checkpoints, marks the directories in which every log was closed well as cleanly stopped, and
+        releases the locks."""
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()
         for directory in self.online:

@@ -57,7 +57,7 @@ def marked_name(
 
 
 def parse_name(name: str) -> DirectoryName | None:
-    """Read the name of a partition's directory. Returns None if it is not the name of one."""
+    """Reads the name of a partition's directory. Returns None if it is not the name of one."""
     match = _MARKED_NAME.fullmatch(name)
     if match is not None:
         kind = DirectoryKind(match["kind"] or DirectoryKind.STRAY.value)

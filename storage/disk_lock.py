@@ -51,8 +51,8 @@ class DiskLock:
 
     @classmethod
     def holder_of(cls, path: str) -> int | None:
-        """Return the id of the process that holds the lock; 0 if it is one that cannot be seen from here, None if there
-        is none. No process notices, not even one that is about to take the lock."""
+        """Returns the id of the process that holds the lock; 0 if it is one that cannot be seen from here, None if
+        there is none. No process notices, not even one that is about to take the lock."""
         if _identity(path) in cls._held:
             return os.getpid()
         try:

@@ -45,7 +45,7 @@ class DiskSpace:
     )
 
     def __init__(self, files: Files, path: str, reserved_bytes: int = 0) -> None:
-        """With a reserve of 0, appends go on until the file system refuses them."""
+        """With a reserve of 0, appends continue until the file system refuses them."""
         self.path = path
         self.allowance = 0 if reserved_bytes else _UNCHECKED_BYTES
         """How many bytes may be appended before `claim` is due."""
@@ -64,7 +64,7 @@ class DiskSpace:
         return self._setting != 0
 
     def measure(self) -> tuple[int, int]:
-        """Return the size of the file system and its free bytes, and update `is_full`. This may wait for the disk."""
+        """Returns the size of the file system and its free bytes, and update `is_full`. This may block on the disk."""
         total, free = self._files.disk_usage(self.path)
         if self._setting == AUTOMATIC:
             self.reserved_bytes = min(total // 16, AUTOMATIC_BYTES_MAX)
@@ -78,7 +78,7 @@ class DiskSpace:
         return total, free
 
     def claim(self, size: int, *, is_internal: bool) -> None:
-        """Account for an append of `size` bytes. Raises DiskFullError if it would use the reserve."""
+        """Accounts for an append of `size` bytes. Raises DiskFullError if it would use the reserve."""
         if size <= self.allowance:
             self.allowance -= size
             return

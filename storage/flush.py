@@ -73,13 +73,13 @@ class FlushJob:
         return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Leave the index files of these segments to the owner from now on. If the job is just writing one, this waits
+        """Leaves the index files of these segments to the owner from now on. If the job is just writing one, this waits
         for it."""
         with self._writing:
             self._left_out.update(segments)
 
     def run(self) -> None:
-        """Sync everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
+        """Syncs everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
         that is written whole found no space."""
         try:
             self._run()
@@ -168,7 +168,7 @@ class UnsyncedChanges:
     def begin_flush(
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> FlushJob:
-        """Make the job that syncs everything below `offset`, given that all below `recovery_point` is synced."""
+        """Makes the job that syncs everything below `offset`, given that all below `recovery_point` is synced."""
         active, epochs = segments[-1], self._leader_epochs
         first = floor_of(segments, recovery_point)
         unsynced = [segment for segment in segments[first:] if segment.base_offset < offset]
@@ -196,8 +196,8 @@ class UnsyncedChanges:
         return job
 
     def end_flush(self, job: FlushJob, segments: Sequence[Segment]) -> int | None:
-        """Take back a job that has run without an error. Returns the offset below which everything is on disk now; None
-        if the job was discarded meanwhile."""
+        """Takes back a job that has run without an error. Returns the offset below which everything is on disk now;
+        None if the job was discarded meanwhile."""
         if job is not self._job:
             return None
         self._job = None
@@ -211,7 +211,7 @@ class UnsyncedChanges:
         return min((job.offset, *(each.base_offset for each in awaiting.intersection(segments))))
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Forget these deleted segments, and keep the job under way from writing their indexes."""
+        """Forgets these deleted segments, and keeps the job in progress from writing their indexes."""
         deleted = set(segments)
         self.rolled_segments = [each for each in self.rolled_segments if each not in deleted]
         if self._job is not None:
@@ -261,7 +261,7 @@ def _sync_batches(segment: Segment) -> None:
 
 
 def _unless_gone(step: Callable[[T], None], argument: T) -> None:
-    """Do the step, unless the owner has deleted the file, or the whole log, since it made the job: then there is
+    """Does the step, unless the owner has deleted the file, or the whole log, since it made the job: then there is
     nothing to sync."""
     try:
         step(argument)

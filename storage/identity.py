@@ -19,7 +19,7 @@ class DirectoryError(Exception):
 
 
 def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str | None, node_id: int) -> str:
-    """Return the cluster's id, given what each directory that can be used says. DirectoryError unless every directory
+    """Returns the cluster's id, given what each directory that can be used says. DirectoryError unless every directory
     was formatted for this node of this cluster (None: of any cluster, but one)."""
     ids: dict[Uuid, str] = {}
     for path, properties in found.items():

@@ -32,7 +32,7 @@ logger = logging.getLogger(__name__)
 
 
 def segment_files(names: Iterable[str]) -> Iterator[tuple[int, str]]:
-    """Yield (base offset, suffix) for each name that is the name of a segment's file."""
+    """Yields (base offset, suffix) for each name that is the name of a segment's file."""
     for name in names:
         match = _SEGMENT_FILE.fullmatch(name)
         if match and int(match[1]) <= _OFFSET_MAX:
@@ -40,7 +40,7 @@ def segment_files(names: Iterable[str]) -> Iterator[tuple[int, str]]:
 
 
 def base_offsets_of(names: Iterable[str]) -> list[int]:
-    """Return the base offsets of the segments whose .log files are among the names, in order."""
+    """Returns the base offsets of the segments whose .log files are among the names, in order."""
     return sorted(base_offset for base_offset, suffix in segment_files(names) if suffix == LOG)
 
 
@@ -55,9 +55,9 @@ def leftovers_among(files: ReadableFiles, directory: str, names: Iterable[str]) 
 
 
 def finished_among(leftovers: Sequence[str]) -> list[str]:
-    """Return the files that are to take the place of others. The rest of the leftovers is worth nothing."""
+    """Returns the files that are to replace others. The rest of the leftovers is worth nothing."""
     cleaned_from = min((int(name[:20]) for name in leftovers if name.endswith(CLEANED)), default=_OFFSET_MAX)
-    # A swap at or behind a .cleaned file is not whole, or belongs to a split that is not.
+    # A swap at or after a .cleaned file is not whole, or belongs to a split that is not.
     return [name for name in leftovers if name.endswith(SWAP) and int(name[:20]) < cleaned_from]
 
 
@@ -84,7 +84,7 @@ def tidy(files: Files, directory: str) -> list[str]:
 
 
 def remove_cleaned(files: Files, directory: str) -> None:
-    """Remove what an unfinished pass of compaction has left in the directory of a log that is in use. A .cleaned file
+    """Removes what an unfinished pass of compaction has left in the directory of a log that is in use. A .cleaned file
     says that later .swap files are not finished, so none may be there when the next pass swaps its segments in."""
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
@@ -111,7 +111,7 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Return those of the names whose place the finished files take: all from their first offset to their last.
+    """Returns those of the names whose place the finished files take: all from their first offset to their last.
 
     Raises CorruptLogError if one of them is damaged.
     """

@@ -44,7 +44,7 @@ class LogSlice:
         self.directory = directory
 
     def read_nowait(self) -> Buffer | None:
-        """Return the bytes, or None if that would have to wait for the disk."""
+        """Returns the bytes, or None if that would have to wait for the disk."""
         if self.file is None or not self.size:
             return b""
         try:

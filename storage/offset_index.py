@@ -3,8 +3,8 @@
     | relative offset int32 | position int32 |   8 bytes an entry, big-endian, both ascending
 
 An entry says that the batch which starts at `position` ends with base offset + relative offset. Lookups find the entry
-at or below an offset; the reader goes on over the batches from there, so that any subset of entries is a correct index,
-and an empty one is merely slow.
+at or below an offset; the reader continues over the batches from there, so that any subset of entries is a correct
+index, and an empty one is merely slow.
 
 The entries lie in two integer arrays. They only ever grow: truncation makes a new index, so a reader on another thread
 that took hold of one keeps a consistent picture. The file is written when the segment is rolled or closed and loaded
@@ -37,7 +37,7 @@ class OffsetIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes, log_bytes: int) -> OffsetIndex:
-        """Read an index. Raises CorruptIndex unless the entries can belong to a log of `log_bytes`; a crash may leave
+        """Reads an index. Raises CorruptIndex unless the entries can belong to a log of `log_bytes`; a crash may leave
         zeros, for example."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
@@ -77,17 +77,17 @@ class OffsetIndex:
         self.positions.append(position)
 
     def lookup(self, offset: int) -> int:
-        """Return where to start reading for `offset`: the position of the last entry at or below it, else 0."""
+        """Returns where to start reading for `offset`: the position of the last entry at or below it, else 0."""
         slot = bisect_right(self.relative_offsets, offset - self.base_offset)
         return self.positions[slot - 1] if slot else 0
 
     def upper_bound_offset(self, position: int) -> int | None:
-        """Return the offset of the first entry at or behind `position`; None if there is none."""
+        """Returns the offset of the first entry at or after `position`; None if there is none."""
         slot = bisect_right(self.positions, position - 1)
         return self.base_offset + self.relative_offsets[slot] if slot < len(self.positions) else None
 
     def truncated_to(self, offset: int) -> OffsetIndex:
-        """Return an index of the entries below `offset`."""
+        """Returns an index of the entries below `offset`."""
         keep = bisect_right(self.relative_offsets, offset - self.base_offset - 1)
         index = OffsetIndex(self.base_offset)
         index.relative_offsets = self.relative_offsets[:keep]

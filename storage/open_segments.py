@@ -61,7 +61,7 @@ class OpenSegments:
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
     def opened_active(self, segment: Releasable) -> None:
-        """Take note that the active segment of a log has opened its file."""
+        """Records that the active segment of a log has opened its file."""
         self._active[segment] = None
         if len(self._active) > self._active_max:
             if self._on_scarce is not None:
@@ -70,7 +70,7 @@ class OpenSegments:
             self._close_active()
 
     def make_room(self) -> bool:
-        """Give back some descriptors, because the process has none left. Returns False if there is none to give."""
+        """Closes some descriptors, because the process has none left. Returns False if there is none to give."""
         count = len(self._segments) + len(self._active)
         for _ in range(MADE_ROOM):
             self._release_oldest()
@@ -85,7 +85,7 @@ class OpenSegments:
         segment.close_file()
 
     def use(self, segment: Releasable) -> None:
-        """Take note that the segment is being read, so that it is the last to be released."""
+        """Records that the segment is being read, so that it is the last to be released."""
         self._segments[segment] = None
         try:
             self._segments.move_to_end(segment)
@@ -95,12 +95,12 @@ class OpenSegments:
         if len(self._segments) > self._segments_max:
             self._release_oldest()
         elif self._uses % 64 == 0:
-            # A segment loads its indexes after it was added here, so their sum is looked at now and then.
+            # A segment loads its indexes after it was added here, so their sum is looked at occasionally.
             while len(self._segments) > 1 and self._index_bytes() > self._index_bytes_max:
                 self._release_oldest()
 
     def forget(self, segment: Releasable) -> None:
-        """Leave the segment alone from now on, because it is deleted or has become active."""
+        """Leaves the segment alone from now on, because it is deleted or has become active."""
         self._segments.pop(segment, None)
         self._active.pop(segment, None)
 

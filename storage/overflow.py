@@ -28,8 +28,8 @@ logger = logging.getLogger(__name__)
 
 
 def split_overflowing(files: Files, directory: str, base_offsets: Sequence[int]) -> Iterator[list[str]]:
-    """Split one segment after the other, and yield the names of its pieces. The caller puts them in its place before it
-    asks for the next. `base_offsets` are those of all segments, in order."""
+    """Splits one segment after the other, and yields the names of its pieces. The caller puts them in its place before
+    it asks for the next. `base_offsets` are those of all segments, in order."""
     for base_offset, following in pairwise(base_offsets):
         if following - base_offset > RELATIVE_OFFSET_MAX + 1:
             swaps = _split(files, directory, base_offset)
@@ -60,7 +60,7 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
 
 
 def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, int]]:
-    """Return (base offset, start, end) for each part of the file that an index can cover."""
+    """Returns (base offset, start, end) for each part of the file that an index can cover."""
     size = source.size()
     pieces = []
     start = 0

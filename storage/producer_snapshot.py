@@ -34,7 +34,7 @@ _ENTRY: Final = Struct(">qhiqiqiq")
 
 
 def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
-    """Encode the entries in the order of their producer ids, so that equal states give equal files."""
+    """Encodes the entries in the order of their producer ids, so that equal states give equal files."""
     ordered = sorted(entries, key=lambda entry: entry.producer_id)
     body = _COUNT.pack(len(ordered)) + b"".join(
         _ENTRY.pack(
@@ -53,7 +53,7 @@ def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
 
 
 def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
-    """Decode a snapshot. Raises DecodeError if it is torn, damaged or of another version."""
+    """Decodes a snapshot. Raises DecodeError if it is torn, damaged or of another version."""
     start = _HEADER.size + _COUNT.size
     if len(data) < start:
         raise DecodeError(f"a producer snapshot of {len(data)} bytes")
@@ -91,7 +91,7 @@ def _entry(
 
 
 def snapshot_offsets(names: Iterable[str]) -> list[int]:
-    """Return the offsets of the snapshots among the names, in order."""
+    """Returns the offsets of the snapshots among the names, in order."""
     return sorted(int(name[:20]) for name in names if _NAME.fullmatch(name))
 
 
@@ -126,7 +126,7 @@ class ProducerSnapshots:
         return decode_snapshot(self._files.read_bytes(self.path(offset)))
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
-        """Write a snapshot, and return its path. A crash may tear the file as long as it is not synced, and its
+        """Writes a snapshot, and returns its path. A crash may tear the file as long as it is not synced, and its
         checksum tells."""
         path = self.path(offset)
         entries = list(entries)
@@ -152,8 +152,8 @@ class ProducerSnapshots:
             self.delete(old)
 
     def mark_for_deletion(self, offset: int) -> str | None:
-        """Rename the snapshot of a deleted segment, to be removed later. Returns its new path; None if there is no such
-        file."""
+        """Renames the snapshot of a deleted segment, to be removed later. Returns its new path; None if there is no
+        such file."""
         if not self._forget(offset) or not self._files.exists(self.path(offset)):
             return None
         path = self.path(offset)
@@ -161,8 +161,8 @@ class ProducerSnapshots:
         return path + DELETED_SUFFIX
 
     def remove_strays(self, segment_base_offsets: Collection[int]) -> None:
-        """Remove the files that belong to no segment. One beyond the last segment stays, because a clean stop wrote
-        it."""
+        """Removes the files that belong to no segment. One beyond the last segment stays, because a clean shutdown
+        wrote it."""
         self.reload()
         strays = [offset for offset in self.offsets if offset not in segment_base_offsets]
         if strays and (not segment_base_offsets or strays[-1] >= max(segment_base_offsets)):

@@ -26,7 +26,7 @@ _STEP_BYTES: Final = 16 << 10
 
 
 def with_reserves(files: Files, spaces: Mapping[str, DiskSpace]) -> Files:
-    """Return `files` with the reserves of these directories, which are given by path."""
+    """Returns `files` with the reserves of these directories, which are given by path."""
     return cast(Files, _ReservingFiles(files, spaces)) if any(each.is_enabled for each in spaces.values()) else files
 
 
@@ -56,7 +56,7 @@ class _ReservingFiles:
         self.retry(path, len(data), partial(self._files.write_atomically, path, data, sync_directory=sync_directory))
 
     def retry(self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
-        """Return the result of a write of `size` bytes that can be repeated."""
+        """Returns the result of a write of `size` bytes that can be repeated."""
         size += _STEP_BYTES
         while True:
             try:

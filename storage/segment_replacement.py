@@ -35,7 +35,7 @@ Wait = Callable[[], None]
 
 
 class SegmentReplacement:
-    """One replacement under way. `begin` makes it."""
+    """One replacement in progress. `begin` makes it."""
 
     def __init__(self, log: Log, old: Sequence[Segment], new: Segment) -> None:
         self._log = log
@@ -46,7 +46,7 @@ class SegmentReplacement:
 
     @classmethod
     def begin(cls, log: Log, old: Sequence[Segment], new: Segment) -> SegmentReplacement | None:
-        """Begin to put a segment that `load_cleaned` has returned in the place of others. Returns None, and does
+        """Begins to put a segment that `load_cleaned` has returned in the place of others. Returns None, and does
         nothing, if these are no longer all part of the log."""
         assert log.replacement is None, log
         first = floor_of(log.segments, new.base_offset)
@@ -56,7 +56,7 @@ class SegmentReplacement:
         return log.replacement
 
     def advance(self, now_ms: int) -> Wait | None:
-        """Take the next step. Returns what an executor has to do before the step after that, and None at the end.
+        """Takes the next step. Returns what an executor has to do before the step after that, and None at the end.
 
         Raises StorageError; if it is a TransientStorageError, the same step can be tried again.
         """
@@ -84,7 +84,7 @@ class SegmentReplacement:
             wait = self.advance(now_ms)
 
     def moved_to(self, directory: str) -> None:
-        """Go on under a new name of the log's directory."""
+        """Continues under a new name of the log's directory."""
         for segment in (self._new, *self._old):
             segment.moved_to(directory)
 

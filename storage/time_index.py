@@ -34,7 +34,7 @@ class TimeIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes) -> TimeIndex:
-        """Read an index. Raises CorruptIndex if these cannot be the entries of any segment."""
+        """Reads an index. Raises CorruptIndex if these cannot be the entries of any segment."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         words = array("i", data)
@@ -69,18 +69,18 @@ class TimeIndex:
         return words.tobytes()
 
     def maybe_append(self, timestamp: int, offset: int) -> None:
-        """Add an entry if its timestamp is larger than that of the last one."""
+        """Adds an entry if its timestamp is larger than that of the last one."""
         if timestamp > (self.timestamps[-1] if self.timestamps else NO_TIMESTAMP):
             self.timestamps.append(timestamp)
             self.relative_offsets.append(offset - self.base_offset)
 
     def lookup(self, timestamp: int) -> int:
-        """Return an offset up to which no record is later than `timestamp`; the base offset if nothing is known."""
+        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known."""
         slot = bisect_right(self.timestamps, timestamp)
         return self.base_offset + self.relative_offsets[slot - 1] if slot else self.base_offset
 
     def truncated_to(self, offset: int) -> TimeIndex:
-        """Return an index of the entries whose offset is below `offset`."""
+        """Returns an index of the entries whose offset is below `offset`."""
         keep = bisect_left(self.relative_offsets, offset - self.base_offset)
         index = TimeIndex(self.base_offset)
         index.timestamps = self.timestamps[:keep]

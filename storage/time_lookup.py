@@ -25,9 +25,9 @@ class TimestampAndOffset(NamedTuple):
 def first_at_or_after(
     segments: Sequence[Segment], timestamp: int, start_offset: int, max_decompressed_bytes: int
 ) -> TimestampAndOffset | None:
-    """Find the first record from `start_offset` on whose timestamp is `timestamp` or later.
+    """Finds the first record from `start_offset` on whose timestamp is `timestamp` or later.
 
-    Unlike Kafka, this goes on to the next segment if all such records of one lie before `start_offset`.
+    Unlike Kafka, this continues to the next segment if all such records of one lie before `start_offset`.
     """
     for segment in segments:
         if segment.largest_timestamp() < timestamp:
@@ -42,7 +42,7 @@ def first_at_or_after(
 
 
 def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int) -> TimestampAndOffset | None:
-    """Find the first record with the largest timestamp. Where no record has a timestamp, all have -1, and this is the
+    """Finds the first record with the largest timestamp. Where no record has a timestamp, all have -1, and this is the
     first record of all."""
     largest = max(segment.max_timestamp_and_offset()[0] for segment in segments)
     for segment in segments:

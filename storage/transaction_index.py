@@ -43,7 +43,7 @@ class AbortedTransaction(NamedTuple):
 
 
 def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
-    """Read the entries of the index of the segment at `base_offset`. Raises CorruptIndex if they cannot be that."""
+    """Reads the entries of the index of the segment at `base_offset`. Raises CorruptIndex if they cannot be that."""
     if len(data) % ENTRY_BYTES:
         raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
     entries = []
@@ -64,7 +64,7 @@ def encode(entries: Iterable[AbortedTransaction]) -> bytes:
 def collect(
     entries: Sequence[AbortedTransaction], fetch_offset: int, upper_bound_offset: int
 ) -> tuple[list[AbortedTransaction], bool]:
-    """Return the entries that touch [fetch_offset, upper_bound_offset), and whether the search is over, because later
+    """Returns the entries that touch [fetch_offset, upper_bound_offset), and whether the search is over, because later
     segments have no more of them."""
     found = []
     for index in range(bisect_left(entries, fetch_offset, key=_LAST_OFFSET), len(entries)):

@@ -95,7 +95,7 @@ class ConfigsDelta:
             self._resource(resource).finish_snapshot()
 
     def apply(self) -> Generator[None, None, ConfigsImage]:
-        """Makes the image after the changes, with a pause at each resource."""
+        """Makes the image after the changes, yielding after each resource."""
         resources = dict(self.image.resources)
         for resource, delta in self.changes.items():
             config = delta.apply()
@@ -128,7 +128,7 @@ class ClientQuotasDelta:
             self._entity(entity).finish_snapshot()
 
     def apply(self) -> Generator[None, None, ClientQuotasImage]:
-        """Makes the image after the changes, with a pause at each entity."""
+        """Makes the image after the changes, yielding after each entity."""
         entities = dict(self.image.entities)
         for entity, delta in self.changes.items():
             quotas = delta.apply()

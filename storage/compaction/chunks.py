@@ -34,7 +34,7 @@ class SegmentChunk:
         self.at = 0
 
     def next_batch(self) -> RecordBatch | None:
-        """Return the batch at `at`, None if it is not whole. Raises CorruptLogError if that cannot be one, or if its
+        """Returns the batch at `at`, None if it is not whole. Raises CorruptLogError if that cannot be one, or if its
         checksum is wrong."""
         try:
             batch = read_batch(self.data, self.at, len(self.data))
@@ -51,7 +51,7 @@ class SegmentChunk:
 def read_chunks(
     file: File, path: str, position: int, end: int, buffer: memoryview, batch_bytes_max: int
 ) -> Iterator[SegmentChunk]:
-    """Yield the segment from `position` on, where a batch must start. Raises CorruptLogError if the last one is not
+    """Yields the segment from `position` on, where a batch must start. Raises CorruptLogError if the last one is not
     whole.
 
     A batch that is larger than the buffer gets memory of its own. If it is also larger than `batch_bytes_max`, which
@@ -75,7 +75,7 @@ def read_chunks(
 
 
 def _is_sound(file: File, position: int, size: int, buffer: memoryview) -> bool:
-    """Check a batch of the current format without holding it in memory."""
+    """Checks a batch of the current format without holding it in memory."""
     crc, at, end = 0, position + ATTRIBUTES_POSITION, position + size
     while at < end:
         count = file.pread_into(buffer[: end - at], at)

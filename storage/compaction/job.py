@@ -40,7 +40,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     end_offset: int
     """The first offset that this pass must not touch: the base offset of the segment that follows."""
     later_aborted: list[AbortedTransaction]
-    """The aborted transactions with records below `end_offset` whose markers lie at or behind it, which is what
+    """The aborted transactions with records below `end_offset` whose markers lie at or after it, which is what
     `log.aborted_transactions(end_offset, end_offset)` finds. The others are read from the segments' own indexes."""
     live_producers: dict[int, tuple[int, int]]
     """Producer id → (epoch, last data offset; -1 if it has none), of each producer that the log remembers."""
@@ -63,7 +63,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """A finished, synced segment, named `.cleaned`, which is to take the place of others."""
+    """A finished, synced segment, named `.cleaned`, which is to replace others."""
 
     base_offset: int
     """The base offset of the first of the segments that it replaces, and its own."""

@@ -63,7 +63,7 @@ class KeyMap:
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
         size_max = min(max(int(self._slots_allowed * load_factor), 1), slots - 1)
-        """With so many keys the map is full. One entry always stays empty, where searches end."""
+        """With this many keys the map is full. One entry always stays empty, where searches end."""
         self._make_table(slots, size_max)
 
     def _make_table(self, slots: int, size_max: int) -> None:
@@ -84,10 +84,10 @@ class KeyMap:
     # keys go in
 
     def put_records(self, batch: RecordBatch, records: Buffer, first_offset: int) -> tuple[bool, int]:
-        """Put the keys of a batch, from `first_offset` on, into the map.
+        """Puts the keys of a batch, from `first_offset` on, into the map.
 
-        Returns whether the map was full before the last one, and the offset behind the last that went in, 0 if none
-        did. Raises DecodeError if the records are malformed.
+        Returns whether the map was full before the last one, and the offset after the last that went in, 0 if none did.
+        Raises DecodeError if the records are malformed.
         """
         end_offset = 0
         for record in _decode(batch, records):
@@ -111,12 +111,12 @@ class KeyMap:
         _OFFSET.pack_into(self._table, position + _HASH_BYTES, offset)
 
     def _get(self, key: bytes) -> int:
-        """Return the latest offset of the key, which is 0 where the map does not have it."""
+        """Returns the latest offset of the key, which is 0 where the map does not have it."""
         position, _ = self._find(key)
         return int(_OFFSET.unpack_from(self._table, position + _HASH_BYTES)[0])
 
     def _find(self, key: bytes) -> tuple[int, bytes]:
-        """Return where the key's entry is, or is to be, and the hash."""
+        """Returns where the key's entry is, or is to be, and the hash."""
         table = self._table
         digest = blake2b(key, digest_size=_HASH_BYTES, key=self._secret).digest()
         position = int.from_bytes(digest[:8], "little") % (len(table) // ENTRY_BYTES) * ENTRY_BYTES
@@ -127,7 +127,7 @@ class KeyMap:
     # records stay or go
 
     def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
-        """Choose the records of a batch that stay. Raises DecodeError if they are malformed."""
+        """Chooses the records of a batch that stay. Raises DecodeError if they are malformed."""
         decoded = _decode(batch, records)
         horizon_ms = batch.delete_horizon_ms
         tombstones_stay = horizon_ms is None or rules.now_ms < horizon_ms
@@ -212,12 +212,12 @@ def _decode(batch: RecordBatch, records: Buffer) -> list[_DecodedRecord]:
 
 
 def with_horizon(batch: RecordBatch, records: Buffer, horizon_ms: int) -> bytes:
-    """Return a batch with all the records of `batch`, as `filter_records` returns new ones."""
+    """Returns a batch with all the records of `batch`, as `filter_records` returns new ones."""
     return _new_batch(batch, _decode(batch, records), horizon_ms)
 
 
 def _new_batch(batch: RecordBatch, records: list[_DecodedRecord], new_horizon_ms: int | None) -> bytes:
-    """Return a batch of some of the records. As Kafka writes it, its base timestamp is the delete horizon or, without
+    """Returns a batch of some of the records. As Kafka writes it, its base timestamp is the delete horizon or, without
     one, the timestamp of the first record."""
     timestamps = [
         batch.max_timestamp if batch.timestamp_type else int64(batch.base_timestamp + record.timestamp_delta)

@@ -24,7 +24,7 @@ _PLACE_NUMBERS: Final = 3
 
 
 class CleanedSegment:
-    """`buffer` is for all segments of a pass, one after the other."""
+    """`buffer` is for all segments of a pass, one at a time."""
 
     def __init__(
         self,
@@ -81,7 +81,7 @@ class CleanedSegment:
             self._used += len(batch)
 
     def room(self) -> memoryview:
-        """Return the rest of the buffer, for a loop that fills it by itself and then calls `filled`."""
+        """Returns the rest of the buffer, for a loop that fills it by itself and then calls `filled`."""
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
@@ -124,7 +124,7 @@ class CleanedSegment:
     # the end
 
     def finish(self, aborted: Sequence[AbortedTransaction], last_modified_ms: int) -> None:
-        """Write the rest and the indexes, and sync all. The names last once the directory is synced, too."""
+        """Writes the rest and the indexes, and syncs all. The names last once the directory is synced, too."""
         self.flush()
         self._time_index.maybe_append(self._max_timestamp, self._offset_of_max_timestamp)
         write = self._files.write_bytes

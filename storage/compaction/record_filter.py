@@ -84,7 +84,7 @@ class RecordFilter:
             chunk.at += batch.size
 
     def _filter_batch(self, batch: RecordBatch) -> Buffer | None:
-        """Return the batch itself, a new one in its place, or None."""
+        """Returns the batch itself, a new one in its place, or None."""
         if batch.magic < CURRENT_MAGIC:
             stays = self._filter_batch(self._in_current_format(batch))
             return None if stays is None else self._shrink_offset_range(RecordBatch(memoryview(stays)))
@@ -152,7 +152,7 @@ class RecordFilter:
 
 
 def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBatch:
-    """Return a batch of the current format with some records of an old one."""
+    """Returns a batch of the current format with some records of an old one."""
     new_batch = build_batch(
         records,
         base_offset=batch.base_offset,
@@ -164,7 +164,7 @@ def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBa
 
 
 def _seal(new_batch: Buffer) -> bytes:
-    """Compress the records of a batch if its attributes say so, and set length and checksum."""
+    """Compresses the records of a batch if its attributes say so, and sets length and checksum."""
     header = RecordBatch(memoryview(new_batch))
     covered, records = header.buffer[ATTRIBUTES_POSITION:HEADER_BYTES], header.buffer[HEADER_BYTES:]
     payload = compress(header.compression, records) if header.compression else records

@@ -30,7 +30,7 @@ class Throttle:
         self._known_at = clock()
 
     def spent(self, size: int) -> Iterator[None]:
-        """Account for `size` bytes, and sleep as long as they ask for. Yields at least once."""
+        """Accounts for `size` bytes, and sleeps as long as they ask for. Yields at least once."""
         self._let_time_pass()
         self._owed += size
         yield

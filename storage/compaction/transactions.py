@@ -27,7 +27,7 @@ class TransactionTracker:
         them for each new segment."""
 
     def is_aborted(self, batch: RecordBatch) -> bool:
-        """Take note of a batch of data. Returns whether it belongs to an aborted transaction."""
+        """Records a batch of data. Returns whether it belongs to an aborted transaction."""
         self._begin_up_to(batch.last_offset)
         if not batch.is_transactional:
             return False
@@ -35,7 +35,7 @@ class TransactionTracker:
         return batch.producer_id in self._aborted
 
     def is_needless(self, batch: RecordBatch) -> bool:
-        """Take note of a control batch. Returns whether the log can do without it."""
+        """Records a control batch. Returns whether the log can do without it."""
         self._begin_up_to(batch.last_offset)
         record = next(batch.records(), None)
         if record is None:

@@ -1,4 +1,4 @@
-"""Answers to requests for offsets that failed as a whole. They have the same error for every partition."""
+"""Responses to requests for offsets that failed as a whole. They have the same error for every partition."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def txn_commit_error(request: TxnOffsetCommitRequest, error: ErrorCode) -> TxnOf
 def fetch_group_error(
     request: OffsetFetchRequest.OffsetFetchRequestGroup, error: ErrorCode, api_version: int
 ) -> OffsetFetchResponse.OffsetFetchResponseGroup:
-    """Makes the answer for a group. Up to version 1 there is no place for an error but in the partitions."""
+    """Makes the response for a group. Up to version 1 there is no place for an error but in the partitions."""
     response = OffsetFetchResponse.OffsetFetchResponseGroup(group_id=request.group_id)
     if api_version >= GROUP_ERROR_VERSION:
         response.error_code = error

@@ -1,7 +1,7 @@
 """Keeps the log of a shard short. `__share_group_state` is not compacted, because updates build on each other.
 
 All records before the oldest snapshot that is still needed can be deleted. A share partition without traffic would keep
-that snapshot old forever, so it gets a new one from time to time. The state of deleted topics gets a tombstone.
+that snapshot old forever, so it gets a new one periodically. The state of deleted topics gets a tombstone.
 Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the shard.
 """
 
@@ -40,7 +40,7 @@ class LogPruner:
         delete_records: DeleteRecords,
     ) -> None:
         self.end_offset = 0
-        """The offset behind the last record that was replayed."""
+        """The offset after the last record that was replayed."""
         self._states = states
         self._settings = settings
         self._timers = timers

@@ -40,7 +40,7 @@ class RemoteCoordinator:
         self._senders: set[asyncio.Task[None]] = set()
 
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
-        """`give` gets the result once. A key must have only one call under way."""
+        """`give` gets the result once. A key must have only one call in progress."""
         self._waiting.setdefault((type(call), key.group_id), {})[key] = call, give
         if len(self._senders) < SHARE_REQUESTS_IN_FLIGHT:
             self._senders.add(asyncio.get_running_loop().create_task(self._run()))

@@ -15,7 +15,7 @@ class ShareStateSettings(NamedTuple):
     load_buffer_bytes: int = 5 * 1024 * 1024
     compression: int = 0
     records_between_prunings: int = 50_000
-    """A busy log is pruned after so many records, before its time, because a load replays all of it. Kafka has no
+    """A busy log is pruned after this many records, before its time, because a load replays all of it. Kafka has no
     such limit."""
 
     @classmethod

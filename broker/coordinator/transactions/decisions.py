@@ -6,7 +6,7 @@ retry on COORDINATOR_LOAD_IN_PROGRESS.
 
 One rule of Kafka's is missing. Its coordinator refuses everything with CONCURRENT_TRANSACTIONS while a change is being
 replicated, even the second of two partitions that are added at the same time. Here the second change builds on the
-first, and both answers wait until they are committed.
+first, and both responses wait until they are committed.
 
 Counterpart: TransactionCoordinator.
 """
@@ -73,7 +73,7 @@ def init_producer_id(
     if expected.epoch == transaction.epoch:
         return with_new_epoch(transaction, transaction.epoch + 1, transaction.epoch, timeout_ms, now_ms)
     if expected.epoch == transaction.last_epoch and transaction.epoch < EPOCH_MAX:
-        # This is the same request once more, because its answer was lost. No other producer can have come in between.
+        # This is the same request once more, because its response was lost. No other producer can have come in between.
         return with_new_epoch(transaction, transaction.epoch, transaction.last_epoch, timeout_ms, now_ms)
     return ErrorCode.PRODUCER_FENCED
 
@@ -163,7 +163,7 @@ def _end_with_bump(
     take_producer_id: TakeProducerId,
     now_ms: int,
 ) -> Decision:
-    """Each end bumps the epoch. So a request in the present epoch means this transaction, and one in the epoch before
+    """Each end bumps the epoch. So a request in the current epoch means this transaction, and one in the epoch before
     is a retry. It is none if an older client made the last end, which does not bump the epoch: that client has replaced
     the one that asks. Kafka does not check this, and gives both the same epoch."""
     if _is_next(transaction, producer):
@@ -214,8 +214,8 @@ def _prepared_with_bump(
 def abort_without_client(
     transaction: Transaction, server_version: int, take_producer_id: TakeProducerId, now_ms: int
 ) -> Decision:
-    """Aborts an ongoing transaction that took too long, or whose producer begins anew, in an epoch that its producer
-    does not have."""
+    """Aborts an ongoing transaction that took too long, or whose producer restarts, in an epoch that its producer does
+    not have."""
     assert transaction.state is TransactionState.ONGOING
     abort = TransactionState.PREPARE_ABORT
     if server_version >= EPOCH_BUMP_VERSION:

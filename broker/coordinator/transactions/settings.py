@@ -15,8 +15,8 @@ class TransactionSettings(msgspec.Struct, frozen=True, kw_only=True):
     load_buffer_bytes: int = 5 * 1024 * 1024
     is_two_phase_commit_enabled: bool = False
     write_timeout_ms: int = 5_000
-    """How long an answer waits for replicas before clients have to look for the coordinator again. Kafka has no key for
-    this: it waits for as long as the transaction may take."""
+    """How long a response waits for replicas before clients have to look for the coordinator again. Kafka has no key
+    for this: it waits for as long as the transaction may take."""
 
     @classmethod
     def of_node(cls, config: NodeConfig) -> TransactionSettings:

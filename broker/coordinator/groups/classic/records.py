@@ -11,7 +11,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 
 
 def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes], version: int) -> CoordinatorRecord:
-    """Makes the record of the present generation, with the given assignments."""
+    """Makes the record of the current generation, with the given assignments."""
     members = []
     for member in group.members.values():
         assert group.protocol_name is not None
