@@ -91,7 +91,7 @@ def add_unknown_tag(message: Message, tag: int, data: Buffer, start: int, end: i
     if message.unknown_tagged_fields is None:
         message.unknown_tagged_fields = {}
     if tag in message.unknown_tagged_fields:
-        raise DecodeError(f"tagged field {tag} comes twice")
+        raise DecodeError(f"tagged field {tag} appears twice")
     message.unknown_tagged_fields[tag] = bytes(data[start:end])
 
 
@@ -104,7 +104,7 @@ def read_unknown_tags(data: Buffer, position: int, limit: int, count: int) -> tu
     for _ in range(count):
         tag, end, position = read_tag(data, position, limit)
         if tag in fields:
-            raise DecodeError(f"tagged field {tag} comes twice")
+            raise DecodeError(f"tagged field {tag} appears twice")
         fields[tag] = bytes(data[position:end])
         position = end
     return fields or None, position  # a count of zero may come in more bytes than it needs

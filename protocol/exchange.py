@@ -51,7 +51,7 @@ def agreement(response: Message) -> ApiVersionsResponse:
     """Returns the answer to the first request, if it tells versions. Otherwise it raises ConnectionError."""
     assert isinstance(response, ApiVersionsResponse)
     if response.error_code:
-        raise ConnectionError(f"it refused to tell its versions: error {response.error_code}")
+        raise ConnectionError(f"its ApiVersions response has an error code: error {response.error_code}")
     return response
 
 
@@ -88,7 +88,7 @@ def decode_response(key: int, version: int, correlation_id: int, frame: bytes | 
     else:
         header, position = decode_prefix(ResponseHeader, response_header_version(key, version), frame, 0)
         if header.correlation_id != correlation_id:
-            raise DecodeError(f"answer {header.correlation_id} came where {correlation_id} was due")
+            raise DecodeError(f"got response {header.correlation_id} instead of {correlation_id}")
     refusal = _api_versions_refusal(frame, position) if key == API_VERSIONS else None
     return refusal or decode(response_class(key), version, frame, position)
 

@@ -60,7 +60,7 @@ def decode_quorum_state(data: bytes) -> tuple[QuorumStateData, int]:
     except ValueError:  # no JSON, or no UTF-8
         raise DecodeError("quorum-state holds no JSON") from None
     except RecursionError:
-        raise DecodeError("quorum-state holds JSON nested without end") from None
+        raise DecodeError("quorum-state holds JSON that is nested too deeply") from None
     if not isinstance(fields, dict):
         raise DecodeError("quorum-state holds no JSON object")
     version = _integer(fields, "data_version")

@@ -31,7 +31,7 @@ GATHERED_BYTES_MAX: Final = 16 * 1024
 _RECEIVED: Final = memoryview(bytearray(256 * 1024))
 """Received ciphertext, valid until the end of the callback."""
 _NOTHING: Final = memoryview(b"")
-_NO_MORE: Final = "it sends nothing any more"
+_NO_MORE: Final = "it has stopped sending"
 _HANDSHAKE: Final = 0x16
 _ALERT: Final = 0x15
 
@@ -117,7 +117,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         if not self._has_bytes:
             self._has_bytes = True
             if _RECEIVED[0] not in (_HANDSHAKE, _ALERT):
-                self._fail("it speaks plain text to a listener of TLS" if self._is_server else "it does not speak TLS")
+                self._fail("it sent plaintext to a TLS listener" if self._is_server else "it does not speak TLS")
                 return
         self._incoming.write(_RECEIVED[:nbytes])
         if self._incoming.pending > HANDSHAKE_BYTES_MAX:
@@ -131,7 +131,7 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._step_handshake()
         if not self._is_secured and self._has_bytes and self._failure is None:
             # Some clients disconnect without an alert when they do not trust the certificate.
-            self._failure = AuthenticationError("it hung up during the TLS handshake")
+            self._failure = AuthenticationError("it disconnected during the TLS handshake")
         return False
 
     def pause_writing(self) -> None:

@@ -128,7 +128,7 @@ class SignedTokens:
         try:
             header = jwt.get_unverified_header(token)
             if "crit" in header:
-                raise InvalidTokenError("its header demands an extension that is not known here")
+                raise InvalidTokenError("its header requires an unsupported extension")
             claims = self._signed_claims(token, header)
         except (jwt.PyJWTError, ValueError, TypeError, OverflowError, RecursionError) as error:
             raise InvalidTokenError(f"{type(error).__name__}: {error}") from None
@@ -166,7 +166,7 @@ class SignedTokens:
     def _expiry_ms(self, claims: dict[str, Any]) -> int:
         now_s, expires, issued, begins = self._wall_ms() / 1000, claims["exp"], claims["iat"], claims.get("nbf", 0)
         if not (_is_number(expires) and _is_number(issued) and _is_number(begins)):
-            raise InvalidTokenError("its times are no numbers")
+            raise InvalidTokenError("its timestamps are not numbers")
         if now_s - self._skew_s >= expires or expires < issued:
             raise InvalidTokenError("it has expired")
         if now_s + self._skew_s < begins:
@@ -199,11 +199,11 @@ class UnsignedTokens:
         name = _name(claims, self._name_claim)
         now_ms, expires, issued = self._wall_ms(), claims.get("exp"), claims.get("iat")
         if not _is_number(expires) or now_ms - self._skew_ms >= 1000 * expires:
-            raise InvalidTokenError("it has expired, or does not say when it does")
+            raise InvalidTokenError("it has expired, or has no expiry time")
         if issued is not None and (
             not _is_number(issued) or 1000 * issued > now_ms + self._skew_ms or issued >= expires
         ):
-            raise InvalidTokenError("it was issued later than now, or than its end")
+            raise InvalidTokenError("its issue time is in the future or after its expiry")
         scope = claims.get(self._scope_claim, [])
         has = scope.split() if isinstance(scope, str) else scope
         if not isinstance(has, list) or any(each not in has for each in self._required_scope):
@@ -216,12 +216,12 @@ def _unsigned_claims(token: str) -> dict[str, Any]:
     parts = token.split(".")
     try:
         if len(parts) != 3 or parts[2]:
-            raise InvalidTokenError("it is no token without a signature")
+            raise InvalidTokenError("it is not an unsigned token")
         header, claims = (json.loads(urlsafe_b64decode(part + "=" * (-len(part) % 4))) for part in parts[:2])
     except (binascii.Error, ValueError, RecursionError):
         raise InvalidTokenError("it cannot be read") from None
     if not isinstance(header, dict) or header.get("alg") != "none" or not isinstance(claims, dict):
-        raise InvalidTokenError("it is no token without a signature")
+        raise InvalidTokenError("it is not an unsigned token")
     return claims
 
 

@@ -54,7 +54,7 @@ class GssapiServer:
                 response = b""
             if not self._has_offered:
                 if response:
-                    raise CredentialsRejectedError("the client went on before it was its turn")
+                    raise CredentialsRejectedError("the client sent a message out of turn")
                 self._has_offered = True
                 offer: bytes = self._context.wrap(NO_LAYER, False).message
                 return offer
@@ -62,7 +62,7 @@ class GssapiServer:
         except self._gssapi.exceptions.GSSError as error:
             raise CredentialsRejectedError(f"its ticket is not accepted: {error}") from None
         if chosen[:1] != NO_LAYER[:1]:
-            raise CredentialsRejectedError("the client wants a protection that was not offered")
+            raise CredentialsRejectedError("the client requested a security layer that was not offered")
         principal = str(self._context.initiator_name)
         try:
             # The identity comes from the ticket; the authorization id in the last message is ignored.

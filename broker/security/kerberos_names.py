@@ -47,23 +47,23 @@ class KerberosNames:
         """Raises NoMatchingRuleError."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
-            raise NoMatchingRuleError(f"{principal} is no Kerberos principal with a realm")
+            raise NoMatchingRuleError(f"{principal} is not a Kerberos principal with a realm")
         parts = [found[3], found[1], *([] if found[2] is None else [found[2]])]
         for rule in self._rules:
             name = (parts[1] if found[3] == self._realm else None) if rule is None else _apply_rule(rule, parts)
             if name is None:
                 continue
             if re.search("[/@]", name) or not name:
-                raise NoMatchingRuleError(f"{RULES} make {name!r} of {principal}, which is no user name")
+                raise NoMatchingRuleError(f"{RULES} make {name!r} of {principal}, which is not a valid user name")
             return name if rule is None else rule.change_case(name)
-        raise NoMatchingRuleError(f"no rule of {RULES} fits {principal}")
+        raise NoMatchingRuleError(f"no rule of {RULES} matches {principal}")
 
 
 def _parse_rule(text: str) -> _Rule | None:
     """Returns None for DEFAULT."""
     found = _RULE.fullmatch(text)
     if found is None:
-        raise CredentialsError(f"{RULES}: {text} is no rule")
+        raise CredentialsError(f"{RULES}: {text} is not a valid rule")
     if found["parts"] is None:
         return None
     try:
@@ -77,7 +77,7 @@ def _parse_rule(text: str) -> _Rule | None:
             {"L": str.lower, "U": str.upper}.get(found["case"], str),
         )
     except re.error as error:
-        raise CredentialsError(f"{RULES}: {text} holds no pattern: {error}") from None
+        raise CredentialsError(f"{RULES}: {text} has an invalid pattern: {error}") from None
 
 
 def _apply_rule(rule: _Rule, parts: Sequence[str]) -> str | None:

@@ -37,7 +37,7 @@ def parse_keys(data: bytes) -> list[SigningKey]:
         entries = json.loads(data)["keys"]
         return [key for entry in entries if (key := _parse_key(entry)) is not None]
     except (ValueError, KeyError, TypeError, RecursionError) as error:
-        raise ValueError(f"it is no set of keys ({type(error).__name__})") from None
+        raise ValueError(f"it is not a JSON Web Key Set ({type(error).__name__})") from None
 
 
 def _parse_key(entry: Any) -> SigningKey | None:

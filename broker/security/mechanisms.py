@@ -144,7 +144,7 @@ class ScramServer:
 
     def evaluate(self, response: bytes) -> bytes:
         if self._is_over:
-            raise CredentialsRejectedError("the client went on after the end")
+            raise CredentialsRejectedError("the client sent a message after the exchange had ended")
         try:
             if self._first is None:
                 return self._begin(scram.read_client_first(response))
@@ -169,9 +169,9 @@ class ScramServer:
         nonce = first.nonce + self._nonce
         # librdkafka before 2.6.1 repeats its own nonce. Kafka 3 accepts that; Kafka 4 does not.
         if final.nonce not in (nonce, first.nonce + nonce):
-            raise CredentialsRejectedError(f"user {first.name}: the nonce is not that of this exchange")
+            raise CredentialsRejectedError(f"user {first.name}: the nonce does not match")
         if final.header != first.header:
-            raise CredentialsRejectedError(f"user {first.name}: the header is not that of the first message")
+            raise CredentialsRejectedError(f"user {first.name}: the header differs from the first message")
         if secret.identity is None or not is_right:
             what = "delegation token" if first.is_token else "user"
             raise CredentialsRejectedError(f"{what} {first.name}: unknown, or a wrong password")

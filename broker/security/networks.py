@@ -16,7 +16,7 @@ def parse_network(host: str) -> IPv4Network | IPv6Network:
     """Raises ValueError. Leading zeros are ignored, as in Java."""
     address, _, length = host.partition("/")
     if not re.fullmatch(r"[0-9]{1,3}", length):
-        raise ValueError(f"{length!r} is no number of bits")
+        raise ValueError(f"{length!r} is not a valid prefix length")
     if ":" not in address:
         address = re.sub(r"\b0+(?=[0-9])", "", address)
     return ip_network(f"{address}/{length}", strict=False)

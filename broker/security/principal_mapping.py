@@ -51,13 +51,13 @@ class PrincipalMapper:
                     distinguished_name,
                 )
                 return rule.change_case(name)
-        raise MappingError(f"no rule of ssl.principal.mapping.rules fits {distinguished_name}")
+        raise MappingError(f"no rule of ssl.principal.mapping.rules matches {distinguished_name}")
 
 
 def _parse_rules(text: str) -> _Rule | None:
     match = _PARSER.match(text)
     if match is None or match.end() != len(text):
-        raise MappingError(f"ssl.principal.mapping.rules: {text} is no rule")
+        raise MappingError(f"ssl.principal.mapping.rules: {text} is not a valid rule")
     if match.group(1) is not None:
         return _Rule(None)
     if match.group(2) is None:
@@ -66,7 +66,7 @@ def _parse_rules(text: str) -> _Rule | None:
     try:
         return _Rule(re.compile(_translate_pattern(match.group(2))), match.group(4), changes[match.group(6)])
     except re.error as error:
-        raise MappingError(f"ssl.principal.mapping.rules: {match.group(2)} is no pattern: {error}") from None
+        raise MappingError(f"ssl.principal.mapping.rules: {match.group(2)} is not a valid pattern: {error}") from None
 
 
 def _translate_pattern(pattern: str) -> str:

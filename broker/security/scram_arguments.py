@@ -62,7 +62,7 @@ def _values(text: str) -> dict[str, str]:
     for part in text.split(","):
         key, equals, value = part.partition("=")
         if not equals:
-            raise ScramArgumentError("each part must be KEY=VALUE, with commas between; no value may hold a comma")
+            raise ScramArgumentError("each part must be KEY=VALUE, with commas between; values cannot contain commas")
         if key not in _KNOWN:
             raise ScramArgumentError(f"there is no {key!r}; known are {', '.join(sorted(_KNOWN))}")
         if len(value) >= 2 and value[0] == value[-1] == '"':

@@ -46,7 +46,7 @@ def load_tls_state(properties: Properties, read: ReadFile, now_ms: Now | None = 
 def check_renewal(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError if an open listener cannot switch to the new state."""
     if old.stores.trusted is None and new.stores.trusted is not None:
-        raise CredentialsError(f"{TRUSTSTORE}: the listener was opened without one, and gets none while it is open")
+        raise CredentialsError(f"{TRUSTSTORE}: the listener was opened without one, so adding one needs a restart")
     before, after = old.certificate, new.certificate
     names = [name_of(each.subject) for each in (before, after)]
     if not _is_true(new.properties, "ssl.allow.dn.changes") and _normalize(names[0]) != _normalize(names[1]):

@@ -40,7 +40,7 @@ def read_points(data: bytes, points_max: int) -> list[Point]:
     try:
         return list(islice(_points(memoryview(data)), points_max))
     except (IndexError, struct.error):
-        raise DecodeError("the metrics end too early") from None
+        raise DecodeError("the metrics are truncated") from None
 
 
 def _points(data: memoryview) -> Iterator[Point]:
@@ -106,7 +106,7 @@ def _messages(message: memoryview, number: int) -> Iterator[memoryview]:
     for found, value in _fields(message):
         if found == number:
             if not isinstance(value, memoryview):
-                raise DecodeError(f"field {number} of the metrics is no message")
+                raise DecodeError(f"field {number} of the metrics is not a message")
             yield value
 
 
@@ -140,10 +140,10 @@ def _varint(message: memoryview, position: int) -> tuple[int, int]:
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
             return value & (2**64 - 1), position
-    raise DecodeError("the metrics have a number that does not end")
+    raise DecodeError("the metrics have an unterminated varint")
 
 
 def _text(value: Value) -> str:
     if not isinstance(value, memoryview):
-        raise DecodeError("the metrics have a number in place of a text")
+        raise DecodeError("the metrics have a number instead of a string")
     return str(value, "utf-8", "replace")

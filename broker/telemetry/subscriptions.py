@@ -117,7 +117,10 @@ class Subscriptions:
         last_ms = max((each for each in (instance.asked_ms, instance.pushed_ms) if each is not None), default=None)
         is_early = last_ms is not None and now_ms - last_ms < instance.wanted.interval_ms
         if is_early and instance.last_error not in _RESUBSCRIBE_ERRORS:
-            raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "The client asks again before its interval is over.")
+            raise ApiError(
+                ErrorCode.THROTTLING_QUOTA_EXCEEDED,
+                "The client requested its subscription again within the push interval.",
+            )
         instance.asked_ms = now_ms
         instance.last_error = ErrorCode.NONE
         return instance_id, instance.wanted
@@ -183,14 +186,14 @@ class Subscriptions:
 
 def _check_push(instance: ClientInstance, push: PushRequest, now_ms: int) -> None:
     if instance.is_ending:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "The client has said before that it pushes for the last time.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The client has already sent its terminating push.")
     pushed_ms, asked_ms = instance.pushed_ms, instance.asked_ms
     has_just_asked = asked_ms is not None and (pushed_ms is None or asked_ms > pushed_ms)
     is_due = has_just_asked or pushed_ms is None or now_ms - pushed_ms >= instance.wanted.interval_ms
     if is_due:
         instance.pushed_ms = now_ms
     elif not push.is_last:
-        raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "The client pushes again before its interval is over.")
+        raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "The client pushed again within the push interval.")
     if push.subscription_id != instance.wanted.subscription_id:
         raise ApiError(ErrorCode.UNKNOWN_SUBSCRIPTION_ID)
     if push.compression_type not in _COMPRESSION_TYPES:
@@ -208,7 +211,7 @@ def _subscriptions(configs: ConfigsImage) -> list[Subscription]:
             try:
                 check_client_metrics(settings)
             except ConfigError as error:  # Java's regular expressions differ slightly from Python's.
-                logger.error("no client is asked for the metrics of subscription %s: %s", resource.name, error)
+                logger.error("client metrics subscription %s is ignored: %s", resource.name, error)
                 continue
             found.append(Subscription.of(settings))
     return found

@@ -107,7 +107,7 @@ class Faults:
             served.load()
 
             def refuse(request: Any, context: Any) -> NoReturn:
-                raise ApiError(code, "a test wants it so")
+                raise ApiError(code, "a test injected this fault")
 
             served.handle, served.handle_fast_path = refuse, None
         return dispatcher
@@ -135,7 +135,7 @@ async def _result(outcome: Outcome) -> Parts | Parked | None:
 
 
 def _hang_up() -> NoReturn:
-    raise CloseConnectionError("a test wants it so")
+    raise CloseConnectionError("a test injected this fault")
 
 
 async def _drop_response(outcome: Outcome) -> Parked | None:

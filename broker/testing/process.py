@@ -129,7 +129,7 @@ class _Process:
         except (UnknownNameError, ConversionError, OSError) as error:
             return Failure(str(error))
         except Exception as error:
-            logger.exception("the node cannot do the request of a test")
+            logger.exception("a request of the test API failed")
             return Failure(f"the node cannot do this: {error!r}")
 
     def _check_parent(self) -> None:

@@ -188,7 +188,7 @@ class GatewayLauncher:
         self._process = None
         if code > 0:
             # It would fail again, so refuse clients instead of leaving them waiting.
-            logger.warning("the gateway has ended with %d, and its standard error output says why", code)
+            logger.warning("the gateway exited with code %d; see its standard error output", code)
             self._release()
         else:
             self._watch()

@@ -277,7 +277,7 @@ class _HttpConnection(asyncio.Protocol):
             response = handler()
             return response if isinstance(response, HttpResponse) else await response
         except Exception:
-            logger.exception("%s could not be answered", path)
+            logger.exception("the request for %s failed", path)
             return HttpResponse(500, b"an error in the server; its log tells more\n")
 
     async def _send(self, response: HttpResponse, *, with_body: bool = True, is_last: bool = False) -> None:

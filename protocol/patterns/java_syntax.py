@@ -123,7 +123,7 @@ class JavaParser(Reader):
         if char == "$":
             return Anchor.END
         if char in "*+?{":
-            raise self._error(f"there is nothing that {char!r} could repeat")
+            raise self._error(f"there is nothing for {char!r} to repeat")
         return self._escape() if char == "\\" else one(char)
 
     def _group(self) -> Node:
@@ -204,7 +204,7 @@ class JavaParser(Reader):
         char = self._take()
         last = self._escaped(self._take()) if char == "\\" else one(char)
         if not _is_one(first) or not _is_one(last) or first.ranges[0][0] > last.ranges[0][0]:
-            raise self._error("a range of characters runs from one to a later one")
+            raise self._error("a character range must be in ascending order")
         return ((first.ranges[0][0], last.ranges[0][0]),)
 
 

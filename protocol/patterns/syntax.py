@@ -112,7 +112,7 @@ class Reader:
     def _choice(self) -> Node:
         self._depth += 1
         if self._depth > DEPTH_MAX:
-            raise PatternError("groups lie too deep in each other")
+            raise PatternError("groups are nested too deeply")
         items = [self._sequence()]
         while self._take_if("|"):
             items.append(self._sequence())

@@ -191,7 +191,7 @@ def _text(data: bytes) -> str:
     try:
         return data.decode()
     except UnicodeDecodeError:
-        raise DecodeError("a SCRAM message is no text") from None
+        raise DecodeError("a SCRAM message is not valid UTF-8") from None
 
 
 def _escape(name: str) -> str:

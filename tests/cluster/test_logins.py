@@ -61,5 +61,5 @@ def test_nodes_log_in_at_each_other(tmp_path: Path) -> None:
             AdminClient(client(cluster, "wrong")).list_topics(timeout=2)
         logs = [node.log_text() for node in cluster.nodes.values()]
         for text in logs:
-            assert "has not logged in again" not in text
+            assert "expired without re-authentication" not in text
             assert "password" not in text.replace("or a wrong password", "")

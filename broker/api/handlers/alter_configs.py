@@ -25,7 +25,7 @@ def _check(resource: Resource, context: RequestContext) -> bool:
     check_values([each.name for each in resource.configs if each.value is None])
     check_kind(resource.resource_type)
     if resource.resource_type == ResourceType.BROKER_LOGGER:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "levels of logs cannot be replaced as a whole")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "log levels can be changed only with IncrementalAlterConfigs")
     if resource.resource_type == ResourceType.BROKER:
         check_broker(resource, context)
     return False

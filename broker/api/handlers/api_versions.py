@@ -28,7 +28,7 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
         _note_software(request, context)
     node = context.node
     if (request.cluster_id is None) != (request.node_id == -1):
-        raise ApiError(ErrorCode.INVALID_REQUEST, "a cluster id needs a node id, and the other way round")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "the cluster id and the node id must be given together")
     if request.cluster_id is not None and isinstance(node, NodeServices):
         meant, found = (request.cluster_id, request.node_id), (node.cluster_id, node.config.node_id)
         if meant != found:

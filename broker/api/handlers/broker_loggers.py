@@ -65,7 +65,7 @@ def _check(name: str, operation: int, level: str | None) -> None:
     if operation == DELETE and name == ROOT:
         raise ApiError(ErrorCode.INVALID_REQUEST, "the level of the root logger cannot be removed")
     if operation == SET and level not in _LEVELS:
-        raise ApiError(ErrorCode.INVALID_CONFIG, f"{level!r} is no level, those are {', '.join(_LEVELS)}")
+        raise ApiError(ErrorCode.INVALID_CONFIG, f"{level!r} is not a log level; use one of {', '.join(_LEVELS)}")
 
 
 def _subsystem(name: str) -> str:

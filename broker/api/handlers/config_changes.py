@@ -180,7 +180,9 @@ def check_kind(resource_type: int) -> None:
 def check_own_id(name: str, context: AnyContext) -> None:
     own_id = context.node.config.node_id
     if name != str(own_id):
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"this is broker {own_id}, not {name!r}: each must be asked itself")
+        raise ApiError(
+            ErrorCode.INVALID_REQUEST, f"this is broker {own_id}, not {name!r}: send the request to that broker"
+        )
 
 
 def stored_settings(name: str, context: RequestContext) -> dict[str, str]:

@@ -58,16 +58,18 @@ def _filter(request: DescribeClientQuotasRequest) -> Filter:
         if not kind:
             raise ApiError(ErrorCode.INVALID_REQUEST, "A component of the filter has no type.")
         if kind in wanted:
-            raise ApiError(ErrorCode.INVALID_REQUEST, f"The type {kind} stands in the filter more than once.")
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"The type {kind} appears in the filter more than once.")
         if kind not in (USER, CLIENT_ID, IP):
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"There are no quotas by {kind}.")
         if component.match_type not in (EXACT, DEFAULT, ANY):
-            raise ApiError(ErrorCode.INVALID_REQUEST, f"There is no match of type {component.match_type}.")
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown match type: {component.match_type}.")
         if (component.match_type == EXACT) is (match is None):
-            raise ApiError(ErrorCode.INVALID_REQUEST, "Only an exact match has a name, and it needs one.")
+            raise ApiError(
+                ErrorCode.INVALID_REQUEST, "An exact match needs a name, and other matches must not have one."
+            )
         wanted[kind] = _ANY_NAME if component.match_type == ANY else match
     if IP in wanted and len(wanted) > 1:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "No entity has an address beside a user or client id.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "An IP address cannot be combined with a user or client id.")
     return wanted
 
 

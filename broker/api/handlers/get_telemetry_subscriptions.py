@@ -53,7 +53,7 @@ def _is_librdkafka(attributes: Mapping[str, str]) -> bool:
 def telemetry_of(context: RequestContext) -> Telemetry:
     """Returns the telemetry state. Raises ApiError if the node exposes no metrics."""
     if context.node.telemetry is None:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This broker has no page of metrics (metrics.port).")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This broker has no metrics endpoint (metrics.port).")
     return context.node.telemetry
 
 

@@ -38,7 +38,7 @@ def handle(
     ):
         raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     if (request.producer_id == NONE) != (request.producer_epoch == NONE):
-        raise ApiError(ErrorCode.INVALID_REQUEST, "producer id and epoch must be given both or neither")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "the producer id and the epoch must be given together")
     if request.transactional_id is None:
         producer_id = context.node.producer_ids.take()
         return _wait(context) if producer_id is None else _response(producer_id)

@@ -26,10 +26,10 @@ def handle(
     if login is None:
         return SaslAuthenticateResponse(
             error_code=ErrorCode.ILLEGAL_SASL_STATE,
-            error_message=f"no login is under way on listener {context.listener_name}",
+            error_message=f"no authentication is in progress on listener {context.listener_name}",
         )
     if not login.has_handshake:
-        raise CloseConnectionError("a login without a handshake")
+        raise CloseConnectionError("SaslAuthenticate without a SaslHandshake")
 
     def attempt() -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
         return _authenticate(login, request, context)

@@ -18,4 +18,4 @@ def handle(request: StreamsGroupTopologyDescriptionUpdateRequest, context: Reque
     if not context.node.groups.settings.serves_streams_protocol():
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
-    raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "The broker has no plug-in that keeps descriptions of topologies.")
+    raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "The broker has no plug-in that stores topology descriptions.")

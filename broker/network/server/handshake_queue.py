@@ -81,4 +81,4 @@ class HandshakeQueue:
                 self.begin(connection, now_s)
                 continue
             del self._since_s[connection]
-            connection.reject(f"it has not logged in within {AUTHENTICATION_TIMEOUT_S:g} s")
+            connection.reject(f"it did not authenticate within {AUTHENTICATION_TIMEOUT_S:g} s")

@@ -82,7 +82,7 @@ class ConnectionQuota(Generic[G]):
             return f"{self._by_ip[host]} connections of {host} are open, no more are allowed (max.connections.per.ip)"
         if self.waiting >= self.limits.max_waiting:
             self.refused += 1
-            return f"{self.waiting} connections wait for a place already (max.connections)"
+            return f"{self.waiting} connections are already waiting (max.connections)"
         return None
 
     def arrive(self, connection: G) -> None:

@@ -74,7 +74,7 @@ class MetricsListener:
             if METRICS_PORT in self._config.original and self._config.sources.get(METRICS_PORT) != BUILT_IN:
                 raise StartupError(f"{METRICS_PORT}: {error.strerror}") from error
             logger.warning(
-                "no metrics and no health are served: %s; set %s to another port", error.strerror, METRICS_PORT
+                "metrics and health checks are not served: %s; set %s to another port", error.strerror, METRICS_PORT
             )
             return
         logger.info("metrics are served on http://%s:%d/metrics", host, self.port)

@@ -25,11 +25,11 @@ kafka_server_brokertopicmetrics_bytesin_total | counter | topic? | BrokerTopicMe
 kafka_server_brokertopicmetrics_bytesout_total | counter | topic? | BrokerTopicMetrics BytesOutPerSec
     Bytes of record batches sent to consumers.
 kafka_server_brokertopicmetrics_bytesrejected_total | counter | topic? | BrokerTopicMetrics BytesRejectedPerSec
-    Bytes of record batches refused for their size.
+    Bytes of record batches rejected for their size.
 kafka_server_brokertopicmetrics_totalproducerequests_total | counter | topic? | BrokerTopicMetrics TotalProduceRequestsPerSec
-    Appends asked for, one for each partition of a request; those of coordinators count too.
+    Append requests, one for each partition of a request; those of coordinators count too.
 kafka_server_brokertopicmetrics_failedproducerequests_total | counter | topic? | BrokerTopicMetrics FailedProduceRequestsPerSec
-    Appends refused because of their records.
+    Appends rejected because of their records.
 kafka_server_brokertopicmetrics_totalfetchrequests_total | counter | topic? | BrokerTopicMetrics TotalFetchRequestsPerSec
     Reads, one for each partition of a fetch; a fetch that waited reads twice.
 kafka_server_brokertopicmetrics_failedfetchrequests_total | counter | topic? | BrokerTopicMetrics FailedFetchRequestsPerSec
@@ -39,13 +39,13 @@ kafka_server_brokertopicmetrics_replicationbytesin_total | counter | | BrokerTop
 kafka_server_brokertopicmetrics_replicationbytesout_total | counter | | BrokerTopicMetrics ReplicationBytesOutPerSec
     Bytes sent to followers.
 kafka_server_brokertopicmetrics_invalidmagicnumberrecords_total | counter | | BrokerTopicMetrics InvalidMagicNumberRecordsPerSec
-    Batches refused for their format.
+    Batches rejected for their format.
 kafka_server_brokertopicmetrics_invalidmessagecrcrecords_total | counter | | BrokerTopicMetrics InvalidMessageCrcRecordsPerSec
-    Batches refused for their checksum.
+    Batches rejected for their checksum.
 kafka_server_brokertopicmetrics_invalidoffsetorsequencerecords_total | counter | | BrokerTopicMetrics InvalidOffsetOrSequenceRecordsPerSec
-    Batches refused for offsets or sequence numbers that cannot be.
+    Batches rejected for offsets or sequence numbers that are invalid.
 kafka_server_brokertopicmetrics_nokeycompactedtopicrecords_total | counter | | BrokerTopicMetrics NoKeyCompactedTopicRecordsPerSec
-    Batches refused because a compacted topic wants keys.
+    Batches rejected because a compacted topic requires keys.
 kafka_server_brokertopicmetrics_producemessageconversions_total | counter | topic? | BrokerTopicMetrics ProduceMessageConversionsPerSec
     Records recompressed because the topic's compression.type differs from the producer's.
 kafka_server_brokertopicmetrics_fetchmessageconversions_total | counter | | BrokerTopicMetrics FetchMessageConversionsPerSec
@@ -55,9 +55,9 @@ kafka_server_brokertopicmetrics_fetchmessageconversions_total | counter | | Brok
 kafka_network_requestmetrics_requests_total | counter | request, version | RequestMetrics RequestsPerSec
     Requests received.
 kafka_network_requestmetrics_errors_total | counter | request, error | RequestMetrics ErrorsPerSec
-    Error codes in answers, NONE among them: one for each topic, partition or group in an answer.
+    Error codes in responses, including NONE: one for each topic, partition or group in a response.
 kafka_network_requestmetrics_totaltimems | gauge | request, quantile | RequestMetrics TotalTimeMs
-    Milliseconds from receiving a request to having its answer, over the last five minutes; NaN where there was none.
+    Milliseconds from receiving a request to having its response, over the last five minutes; NaN where there was none.
 kafka_network_requestmetrics_totaltimems_count | untyped | request | RequestMetrics TotalTimeMs
     Requests in TotalTimeMs.
 kafka_network_requestmetrics_requestqueuetimems | gauge | request, quantile | RequestMetrics RequestQueueTimeMs
@@ -73,21 +73,21 @@ kafka_network_requestmetrics_remotetimems | gauge | request, quantile | RequestM
 kafka_network_requestmetrics_remotetimems_count | untyped | request | RequestMetrics RemoteTimeMs
     Requests in RemoteTimeMs.
 kafka_network_requestmetrics_throttletimems | gauge | request, quantile | RequestMetrics ThrottleTimeMs
-    Milliseconds that clients had to pause after a request because of their quotas; mostly next to 0.
+    Milliseconds that clients were throttled after a request; usually near 0.
 kafka_network_requestmetrics_throttletimems_count | untyped | request | RequestMetrics ThrottleTimeMs
     Requests in ThrottleTimeMs.
 kafka_network_requestmetrics_responsequeuetimems | gauge | request, quantile | RequestMetrics ResponseQueueTimeMs
-    Milliseconds that ready answers waited for earlier ones on their connection. One request in 64 is timed.
+    Milliseconds that ready responses waited for earlier ones on their connection. One request in 64 is timed.
 kafka_network_requestmetrics_responsequeuetimems_count | untyped | request | RequestMetrics ResponseQueueTimeMs
     Requests in ResponseQueueTimeMs, estimated from one in 64.
 kafka_network_requestmetrics_responsesendtimems | gauge | request, quantile | RequestMetrics ResponseSendTimeMs
-    Milliseconds until the socket has taken the whole answer. One request in 64 is timed.
+    Milliseconds until the socket has taken the whole response. One request in 64 is timed.
 kafka_network_requestmetrics_responsesendtimems_count | untyped | request | RequestMetrics ResponseSendTimeMs
     Requests in ResponseSendTimeMs, estimated from one in 64.
 kafka_network_requestchannel_requestqueuesize | gauge | | RequestChannel RequestQueueSize
     Requests received and not started.
 kafka_network_requestchannel_responsequeuesize | gauge | | RequestChannel ResponseQueueSize
-    Answers that are ready and not handed to their socket.
+    Responses that are ready and not handed to their socket.
 kafka_server_delayedoperationpurgatory_purgatorysize | gauge | delayedOperation | DelayedOperationPurgatory PurgatorySize
     Requests that wait for replicas, new records or group members, by kind.
 kafka_server_fetchsessioncache_numincrementalfetchsessions | gauge | | FetchSessionCache NumIncrementalFetchSessions
@@ -95,7 +95,7 @@ kafka_server_fetchsessioncache_numincrementalfetchsessions | gauge | | FetchSess
 kafka_server_fetchsessioncache_numincrementalfetchpartitionscached | gauge | | FetchSessionCache NumIncrementalFetchPartitionsCached
     Partitions of all fetch sessions.
 kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total | counter | | FetchSessionCache IncrementalFetchSessionEvictionsPerSec
-    Fetch sessions that had to make room for others.
+    Fetch sessions evicted from the cache.
 
 # Connections
 kafka_server_socket_server_metrics_connection_count | gauge | listener, networkProcessor | socket-server-metrics connection-count
@@ -103,29 +103,29 @@ kafka_server_socket_server_metrics_connection_count | gauge | listener, networkP
 kafka_server_socket_server_metrics_connection_creation_total | counter | listener, networkProcessor | socket-server-metrics connection-creation-total
     Connections accepted.
 kafka_server_socket_server_metrics_connection_creation_rate | gauge | listener, networkProcessor | socket-server-metrics connection-creation-rate
-    Connections accepted a second, over the last minute.
+    Connections accepted per second, over the last minute.
 kafka_server_socket_server_metrics_connection_close_total | counter | listener, networkProcessor | socket-server-metrics connection-close-total
     Connections closed.
 kafka_server_socket_server_metrics_connection_close_rate | gauge | listener, networkProcessor | socket-server-metrics connection-close-rate
-    Connections closed a second, over the last minute.
+    Connections closed per second, over the last minute.
 kafka_server_socket_server_metrics_successful_authentication_total | counter | listener, networkProcessor | socket-server-metrics successful-authentication-total
-    Successful TLS handshakes with a certificate, and successful logins.
+    Successful TLS handshakes with a certificate, and successful SASL authentications.
 kafka_server_socket_server_metrics_successful_authentication_rate | gauge | listener, networkProcessor | socket-server-metrics successful-authentication-rate
-    Successful authentications a second, over the last minute.
+    Successful authentications per second, over the last minute.
 kafka_server_socket_server_metrics_failed_authentication_total | counter | listener, networkProcessor | socket-server-metrics failed-authentication-total
-    Connections that were closed because their TLS handshake or their login failed.
+    Connections that were closed because their TLS handshake or SASL authentication failed.
 kafka_server_socket_server_metrics_failed_authentication_rate | gauge | listener, networkProcessor | socket-server-metrics failed-authentication-rate
-    Failed TLS handshakes and logins a second, over the last minute.
+    Failed TLS handshakes and SASL authentications per second, over the last minute.
 kafka_server_socket_server_metrics_successful_reauthentication_total | counter | listener, networkProcessor | socket-server-metrics successful-reauthentication-total
-    Repeated logins on open connections.
+    Re-authentications.
 kafka_server_socket_server_metrics_successful_reauthentication_rate | gauge | listener, networkProcessor | socket-server-metrics successful-reauthentication-rate
-    Repeated logins on open connections a second, over the last minute.
+    Re-authentications per second, over the last minute.
 kafka_server_socket_server_metrics_failed_reauthentication_total | counter | listener, networkProcessor | socket-server-metrics failed-reauthentication-total
-    Connections closed because a repeated login failed.
+    Connections closed because re-authentication failed.
 kafka_server_socket_server_metrics_failed_reauthentication_rate | gauge | listener, networkProcessor | socket-server-metrics failed-reauthentication-rate
-    Connections closed a second because a repeated login failed, over the last minute.
+    Connections closed per second because re-authentication failed, over the last minute.
 kafka_server_socket_server_metrics_successful_authentication_no_reauth_total | counter | listener, networkProcessor | socket-server-metrics successful-authentication-no-reauth-total
-    Logins of clients that cannot repeat them on an open connection.
+    Authentications of clients that do not support re-authentication.
 kafka_server_socket_server_metrics_connections_software | gauge | clientSoftwareName, clientSoftwareVersion, listener, networkProcessor | socket-server-metrics connections
     Connections open, by the client's name and version.
 kafka_server_socketservermetrics_connection_count | gauge | listener, network_processor | Confluent
@@ -133,29 +133,29 @@ kafka_server_socketservermetrics_connection_count | gauge | listener, network_pr
 kafka_server_socketservermetrics_connection_creation_total | counter | listener, network_processor | Confluent
     Connections accepted.
 kafka_server_socketservermetrics_connection_creation_rate | gauge | listener, network_processor | Confluent
-    Connections accepted a second, over the last minute.
+    Connections accepted per second, over the last minute.
 kafka_server_socketservermetrics_connection_close_total | counter | listener, network_processor | Confluent
     Connections closed.
 kafka_server_socketservermetrics_connection_close_rate | gauge | listener, network_processor | Confluent
-    Connections closed a second, over the last minute.
+    Connections closed per second, over the last minute.
 kafka_server_socketservermetrics_successful_authentication_total | counter | listener, network_processor | Confluent
-    Successful TLS handshakes with a certificate, and successful logins.
+    Successful TLS handshakes with a certificate, and successful SASL authentications.
 kafka_server_socketservermetrics_successful_authentication_rate | gauge | listener, network_processor | Confluent
-    Successful authentications a second, over the last minute.
+    Successful authentications per second, over the last minute.
 kafka_server_socketservermetrics_failed_authentication_total | counter | listener, network_processor | Confluent
-    Connections that were closed because their TLS handshake or their login failed.
+    Connections that were closed because their TLS handshake or SASL authentication failed.
 kafka_server_socketservermetrics_failed_authentication_rate | gauge | listener, network_processor | Confluent
-    Failed TLS handshakes and logins a second, over the last minute.
+    Failed TLS handshakes and SASL authentications per second, over the last minute.
 kafka_server_socketservermetrics_successful_reauthentication_total | counter | listener, network_processor | Confluent
-    Repeated logins on open connections.
+    Re-authentications.
 kafka_server_socketservermetrics_successful_reauthentication_rate | gauge | listener, network_processor | Confluent
-    Repeated logins on open connections a second, over the last minute.
+    Re-authentications per second, over the last minute.
 kafka_server_socketservermetrics_failed_reauthentication_total | counter | listener, network_processor | Confluent
-    Connections closed because a repeated login failed.
+    Connections closed because re-authentication failed.
 kafka_server_socketservermetrics_failed_reauthentication_rate | gauge | listener, network_processor | Confluent
-    Connections closed a second because a repeated login failed, over the last minute.
+    Connections closed per second because re-authentication failed, over the last minute.
 kafka_server_socketservermetrics_successful_authentication_no_reauth_total | counter | listener, network_processor | Confluent
-    Logins of clients that cannot repeat them on an open connection.
+    Authentications of clients that do not support re-authentication.
 kafka_server_socketservermetrics_connections | gauge | client_software_name, client_software_version, listener, network_processor | Confluent
     Connections open, by the client's name and version.
 kafka_network_socketserver_networkprocessoravgidle_percent | gauge | | SocketServer NetworkProcessorAvgIdlePercent
@@ -163,7 +163,7 @@ kafka_network_socketserver_networkprocessoravgidle_percent | gauge | | SocketSer
 kafka_network_acceptor_acceptorblockedpercent | gauge | listener | Confluent
     Always 0: accepting a connection never waits for another thread.
 kafka_network_socketserver_expiredconnectionskilledcount | gauge | | SocketServer ExpiredConnectionsKilledCount
-    Connections closed because they were used after their login had ended.
+    Connections closed because they were used after their SASL session had expired.
 kafka_network_socketserver_memorypoolused | gauge | | SocketServer MemoryPoolUsed
     Bytes held for requests.
 kafka_network_socketserver_memorypoolavailable | gauge | | SocketServer MemoryPoolAvailable
@@ -175,59 +175,59 @@ kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent | gauge | | K
 kafka_server_replicamanager_partitioncount | gauge | | ReplicaManager PartitionCount
     Partitions hosted here.
 kafka_server_replicamanager_leadercount | gauge | | ReplicaManager LeaderCount
-    Partitions led from here.
+    Partitions led by this node.
 kafka_server_replicamanager_underreplicatedpartitions | gauge | | ReplicaManager UnderReplicatedPartitions
-    Partitions led from here with a replica out of sync.
+    Partitions led by this node with a replica out of sync.
 kafka_server_replicamanager_underminisrpartitioncount | gauge | | ReplicaManager UnderMinIsrPartitionCount
-    Partitions led from here with fewer in-sync replicas than min.insync.replicas: writes with acks=all are refused.
+    Partitions led by this node with fewer in-sync replicas than min.insync.replicas: writes with acks=all are rejected.
 kafka_server_replicamanager_atminisrpartitioncount | gauge | | ReplicaManager AtMinIsrPartitionCount
-    Partitions led from here with exactly min.insync.replicas replicas in sync.
+    Partitions led by this node with exactly min.insync.replicas replicas in sync.
 kafka_server_replicamanager_offlinereplicacount | gauge | | ReplicaManager OfflineReplicaCount
     Replicas in log directories that have failed.
 kafka_server_replicamanager_reassigningpartitions | gauge | | ReplicaManager ReassigningPartitions
-    Partitions led from here whose replicas are being moved.
+    Partitions led by this node whose replicas are being moved.
 kafka_server_replicamanager_produceridcount | gauge | | ReplicaManager ProducerIdCount
-    Producers remembered, over all partitions here.
+    Tracked producer ids, over all partitions here.
 kafka_server_replicamanager_partitionswithlatetransactionscount | gauge | | ReplicaManager PartitionsWithLateTransactionsCount
-    Partitions led from here with a transaction that is open for much longer than any may take: it hangs.
+    Partitions led by this node with a transaction that is open for much longer than any may take: it hangs.
 kafka_server_replicamanager_isrshrinks_total | counter | | ReplicaManager IsrShrinksPerSec
-    How often a partition led from here lost an in-sync replica.
+    How often a partition led by this node lost an in-sync replica.
 kafka_server_replicamanager_isrexpands_total | counter | | ReplicaManager IsrExpandsPerSec
-    How often a partition led from here got an in-sync replica back.
+    How often a partition led by this node got an in-sync replica back.
 kafka_server_replicafetchermanager_maxlag | gauge | clientId, clientid | ReplicaFetcherManager MaxLag
     The most records that a partition followed here is behind its leader.
 kafka_server_replicafetchermanager_failedpartitionscount | gauge | clientId, clientid | ReplicaFetcherManager FailedPartitionsCount
-    Partitions followed here whose leader answers with errors, or is of an epoch that is not known here yet.
+    Partitions followed here whose leader returns errors, or has an epoch that is not known here yet.
 kafka_server_replicafetchermanager_minfetchrate | gauge | clientId, clientid | ReplicaFetcherManager MinFetchRate
-    Fetches a second of the slowest replica fetcher, over the last minute; 0 if nothing is followed.
+    Fetches per second of the slowest replica fetcher, over the last minute; 0 if nothing is followed.
 kafka_server_leaderreplication_byte_rate | gauge | | LeaderReplication byte-rate
-    Bytes a second sent to followers of throttled replicas, over the windows of the replication quota.
+    Bytes per second sent to followers of throttled replicas, over the windows of the replication quota.
 kafka_server_followerreplication_byte_rate | gauge | | FollowerReplication byte-rate
-    Bytes a second fetched for throttled replicas.
+    Bytes per second fetched for throttled replicas.
 kafka_server_alterlogdirsreplication_byte_rate | gauge | | AlterLogDirsReplication byte-rate
-    Bytes a second copied between log directories.
+    Bytes per second copied between log directories.
 
 # Quotas of clients
 kafka_server_produce_byte_rate | gauge | user, client_id | Produce byte-rate
-    Bytes a second that a client, or a user with all clients, produces, over the windows of the quota.
+    Bytes per second that a client, or a user with all clients, produces, over the windows of the quota.
 kafka_server_produce_throttle_time | gauge | user, client_id | Produce throttle-time
-    Milliseconds that the client had to pause because of its quota for producing, on average over the throttled requests of the last minute.
+    Milliseconds that the client was throttled by its quota for producing, on average over the throttled requests of the last minute.
 kafka_server_fetch_byte_rate | gauge | user, client_id | Fetch byte-rate
-    Bytes a second that a client, or a user with all clients, fetches.
+    Bytes per second that a client, or a user with all clients, fetches.
 kafka_server_fetch_throttle_time | gauge | user, client_id | Fetch throttle-time
-    Milliseconds that the client had to pause because of its quota for fetching.
+    Milliseconds that the client was throttled by its quota for fetching.
 kafka_server_request_request_time | gauge | user, client_id | Request request-time
     The share of the event loop's time, in percent, that the client's requests take.
 kafka_server_request_throttle_time | gauge | user, client_id | Request throttle-time
-    Milliseconds that the client had to pause because of its quota for request time.
+    Milliseconds that the client was throttled by its quota for request time.
 kafka_server_request_exempt_request_time | gauge | | Request exempt-request-time
-    The share of the time, in percent, of requests that no quota holds back: those of other nodes.
+    The share of the time, in percent, of requests that are exempt from quotas: those of other nodes.
 kafka_server_controllermutation_mutation_rate | gauge | user, client_id | ControllerMutation mutation-rate
-    Partitions a second that the client creates and deletes.
+    Partitions per second that the client creates and deletes.
 kafka_server_controllermutation_tokens | gauge | user, client_id | ControllerMutation tokens
     Partitions that the client may still create or delete at once; below 0 it has to wait.
 kafka_server_controllermutation_throttle_time | gauge | user, client_id | ControllerMutation throttle-time
-    Milliseconds that the client had to pause because of its quota for changes to topics.
+    Milliseconds that the client was throttled by its quota for changes to topics.
 
 # Rights
 kafka_server_plugins_authorization_allowed_rate_per_minute | gauge | config, class, role | plugins authorization-allowed-rate-per-minute
@@ -235,7 +235,7 @@ kafka_server_plugins_authorization_allowed_rate_per_minute | gauge | config, cla
 kafka_server_plugins_authorization_denied_rate_per_minute | gauge | config, class, role | plugins authorization-denied-rate-per-minute
     Requests that the authorizer denied in the last minute.
 kafka_server_plugins_authorization_request_rate_per_minute | gauge | config, class, role | plugins authorization-request-rate-per-minute
-    Requests that the authorizer judged in the last minute.
+    Requests that the authorizer checked in the last minute.
 kafka_server_plugins_acls_total_count | gauge | config, class, role | plugins acls-total-count
     ACLs in the cluster.
 
@@ -243,7 +243,7 @@ kafka_server_plugins_acls_total_count | gauge | config, class, role | plugins ac
 kafka_server_client_metrics_instance_count | gauge | | client-metrics instance-count
     Clients that have asked for the metrics to push, or have pushed some.
 barnabas_client_metrics_dropped_total | counter | | Barnabas
-    Values that clients have pushed, and that had no room here.
+    Values that clients have pushed that were dropped at the size limit.
 
 # The broker and its disks
 kafka_server_kafkaserver_brokerstate | gauge | | KafkaServer BrokerState
@@ -261,9 +261,9 @@ barnabas_log_directory_size_bytes | gauge | logDirectory | Barnabas
 barnabas_log_directory_available_bytes | gauge | logDirectory | Barnabas
     Free space for this process on the file system of the log directory.
 kafka_log_logflushstats_logflushrateandtimems | gauge | quantile | LogFlushStats LogFlushRateAndTimeMs
-    Milliseconds that bringing a log to disk took, over the last five minutes.
+    Milliseconds that flushing a log took, over the last five minutes.
 kafka_log_logflushstats_logflushrateandtimems_count | untyped | | LogFlushStats LogFlushRateAndTimeMs
-    How often a log was brought to disk.
+    How often a log was flushed.
 kafka_server_brokermetadatametrics_last_applied_record_offset | gauge | | broker-metadata-metrics last-applied-record-offset
     The offset of the last metadata record that this broker has applied.
 kafka_server_brokermetadatametrics_last_applied_record_timestamp | gauge | | broker-metadata-metrics last-applied-record-timestamp
@@ -287,11 +287,11 @@ kafka_log_logcleaner_max_clean_time_secs | gauge | | LogCleaner max-clean-time-s
 kafka_log_logcleaner_max_compaction_delay_secs | gauge | | LogCleaner max-compaction-delay-secs
     The longest that records have waited beyond max.compaction.lag.ms.
 kafka_log_logcleaner_cleaner_recopy_percent | gauge | | LogCleaner cleaner-recopy-percent
-    How much of the last passes' logs has stayed.
+    The share of the logs that the last passes retained.
 kafka_log_logcleaner_max_buffer_utilization_percent | gauge | | LogCleaner max-buffer-utilization-percent
     How full the table of keys was. A log that fills it takes several passes.
 kafka_log_logcleaner_deadthreadcount | gauge | | LogCleaner DeadThreadCount
-    Compaction processes that died at logs that still cannot be compacted. Others have taken their place.
+    Compaction processes that died on logs that are still uncleanable, and were replaced.
 
 # Controller and quorum
 kafka_controller_kafkacontroller_activecontrollercount | gauge | | KafkaController ActiveControllerCount
@@ -321,7 +321,7 @@ kafka_controller_controllerstats_uncleanleaderelections_total | counter | | Cont
 kafka_server_raftmetrics_current_state | gauge | current_state | raft-metrics current-state
     1 for this node's role in the quorum.
 kafka_server_raftmetrics_current_leader | gauge | | raft-metrics current-leader
-    The leader of the quorum, -1 while there is none or it has not answered for `controller.quorum.fetch.timeout.ms`.
+    The leader of the quorum, -1 while there is none or it has not responded for `controller.quorum.fetch.timeout.ms`.
 kafka_server_raftmetrics_current_vote | gauge | | raft-metrics current-vote
     The node that this one has voted for in the current epoch, -1 for none.
 kafka_server_raftmetrics_current_epoch | gauge | | raft-metrics current-epoch
@@ -331,21 +331,21 @@ kafka_server_raftmetrics_high_watermark | gauge | | raft-metrics high-watermark
 kafka_server_raftmetrics_log_end_offset | gauge | | raft-metrics log-end-offset
     Where the next record of the metadata log goes.
 kafka_server_raftmetrics_append_records_rate | gauge | | raft-metrics append-records-rate
-    Records appended to the metadata log by this node as leader, a second, over the last minute.
+    Records appended to the metadata log by this node as leader, per second, over the last minute.
 kafka_server_raftmetrics_fetch_records_rate | gauge | | raft-metrics fetch-records-rate
-    Records fetched from the leader of the quorum, a second, over the last minute.
+    Records fetched from the leader of the quorum, per second, over the last minute.
 kafka_server_raftmetrics_commit_latency_avg | gauge | | raft-metrics commit-latency-avg
     Milliseconds that an entry took to be committed, on average over the last minute; NaN where there was none.
 kafka_server_raftmetrics_commit_latency_max | gauge | | raft-metrics commit-latency-max
     The most milliseconds that an entry took to be committed in the last minute.
 kafka_server_raftchannelmetrics_incoming_byte_total | counter | | raft-channel-metrics incoming-byte-total
-    Bytes that came from other members of the quorum, in answer to this node's requests.
+    Bytes that came from other members of the quorum, in response to this node's requests.
 kafka_server_raftchannelmetrics_outgoing_byte_total | counter | | raft-channel-metrics outgoing-byte-total
     Bytes of this node's requests to other members of the quorum.
 kafka_server_raftchannelmetrics_request_total | counter | | raft-channel-metrics request-total
     Requests of this node to other members of the quorum.
 kafka_server_raftchannelmetrics_response_total | counter | | raft-channel-metrics response-total
-    Answers of other members of the quorum to this node's requests.
+    Responses of other members of the quorum to this node's requests.
 kafka_server_raftmetrics_number_of_voters | gauge | | raft-metrics number-of-voters
     Voters of the quorum.
 
@@ -373,35 +373,35 @@ kafka_server_group_coordinator_metrics_num_partitions | gauge | state | group-co
 kafka_server_group_coordinator_metrics_offset_commit_count | untyped | | group-coordinator-metrics offset-commit-count
     Offsets committed.
 kafka_server_group_coordinator_metrics_offset_commit_rate | gauge | | group-coordinator-metrics offset-commit-rate
-    Offsets committed, a second.
+    Offsets committed, per second.
 kafka_server_group_coordinator_metrics_offset_expiration_count | untyped | | group-coordinator-metrics offset-expiration-count
     Offsets removed because their retention time was over.
 kafka_server_group_coordinator_metrics_offset_expiration_rate | gauge | | group-coordinator-metrics offset-expiration-rate
-    Offsets removed because their retention time was over, a second.
+    Offsets removed because their retention time was over, per second.
 kafka_server_group_coordinator_metrics_offset_deletion_count | untyped | | group-coordinator-metrics offset-deletion-count
     Offsets deleted on request.
 kafka_server_group_coordinator_metrics_offset_deletion_rate | gauge | | group-coordinator-metrics offset-deletion-rate
-    Offsets deleted on request, a second.
+    Offsets deleted on request, per second.
 kafka_server_group_coordinator_metrics_group_completed_rebalance_count | untyped | | group-coordinator-metrics group-completed-rebalance-count
     Rebalances of classic groups that are complete.
 kafka_server_group_coordinator_metrics_group_completed_rebalance_rate | gauge | | group-coordinator-metrics group-completed-rebalance-rate
-    Rebalances of classic groups that are complete, a second.
+    Rebalances of classic groups that are complete, per second.
 kafka_server_group_coordinator_metrics_consumer_group_rebalance_count | untyped | | group-coordinator-metrics consumer-group-rebalance-count
-    Epochs that groups of the consumer protocol have begun.
+    Rebalances (epoch bumps) of consumer protocol groups.
 kafka_server_group_coordinator_metrics_consumer_group_rebalance_rate | gauge | | group-coordinator-metrics consumer-group-rebalance-rate
-    Epochs that groups of the consumer protocol have begun, a second.
+    Rebalances (epoch bumps) of consumer protocol groups, per second.
 kafka_server_group_coordinator_metrics_share_group_count | gauge | state | group-coordinator-metrics share-group-count
     Share groups that this node coordinates, by state.
 kafka_server_group_coordinator_metrics_share_group_rebalance_count | untyped | | group-coordinator-metrics share-group-rebalance-count
-    Epochs that share groups have begun.
+    Rebalances (epoch bumps) of share groups.
 kafka_server_group_coordinator_metrics_share_group_rebalance_rate | gauge | | group-coordinator-metrics share-group-rebalance-rate
-    Epochs that share groups have begun, a second.
+    Rebalances (epoch bumps) of share groups, per second.
 kafka_server_group_coordinator_metrics_streams_group_count | gauge | state | group-coordinator-metrics streams-group-count
     Streams groups that this node coordinates, by state.
 kafka_server_group_coordinator_metrics_streams_group_rebalance_count | untyped | | group-coordinator-metrics streams-group-rebalance-count
-    Epochs that streams groups have begun.
+    Rebalances (epoch bumps) of streams groups.
 kafka_server_group_coordinator_metrics_streams_group_rebalance_rate | gauge | | group-coordinator-metrics streams-group-rebalance-rate
-    Epochs that streams groups have begun, a second.
+    Rebalances (epoch bumps) of streams groups, per second.
 barnabas_group_rebalances_total | counter | | Barnabas
     Rebalances completed.
 barnabas_group_offset_commits_total | counter | | Barnabas
@@ -419,17 +419,17 @@ kafka_server_share_coordinator_metrics_num_partitions | gauge | state | share-co
 kafka_server_share_coordinator_metrics_write_total | counter | | share-coordinator-metrics write-total
     Writes of the state of share partitions that this node's share coordinator was asked for.
 kafka_server_share_coordinator_metrics_write_rate | gauge | | share-coordinator-metrics write-rate
-    Writes of the state of share partitions that this node's share coordinator was asked for, a second.
+    Writes of the state of share partitions that this node's share coordinator was asked for, per second.
 barnabas_share_deliveries_total | counter | | Barnabas
     Records handed out to members of share groups. Each delivery of a record counts.
 barnabas_share_lock_timeouts_total | counter | | Barnabas
-    Records whose lock ended before their member acknowledged them.
+    Records whose lock expired before their member acknowledged them.
 barnabas_share_over_delivery_limit_total | counter | | Barnabas
-    Records set aside because they reached the delivery limit of their share group.
+    Records archived because they reached the delivery limit of their share group.
 barnabas_share_dead_letters_total | counter | | Barnabas
     Records written to dead letter topics.
 barnabas_share_dead_letters_failed_total | counter | | Barnabas
-    Records set aside although their dead letter topic did not take them.
+    Records archived although their dead letter topic did not take them.
 
 # Transactions
 kafka_coordinator_transaction_transactionmarkerchannelmanager_unknowndestinationqueuesize | gauge | | TransactionMarkerChannelManager UnknownDestinationQueueSize
@@ -439,13 +439,13 @@ kafka_coordinator_transaction_transactionmarkerchannelmanager_logappendretryqueu
 barnabas_transactions | gauge | state | Barnabas
     Transactional ids that this node coordinates, by the state of their last transaction.
 barnabas_transactions_completed_total | counter | outcome | Barnabas
-    Transactions brought to their end by this node: commit or abort.
+    Transactions completed by this node: commit or abort.
 barnabas_transactions_timed_out_total | counter | | Barnabas
     Transactions aborted because they took too long.
 
 # Process
 process_cpu_seconds_total | counter | | customary
-    Processor time used, user and system.
+    CPU time used, user and system.
 process_start_time_seconds | gauge | | customary
     When the process started, in seconds since 1970.
 process_resident_memory_bytes | gauge | | customary
@@ -461,15 +461,15 @@ barnabas_build_info | gauge | version, kafka_version, python_version | Barnabas
 barnabas_event_loop_lag_seconds | histogram | | Barnabas
     How late timers of the event loop fire: all other work on this node may wait for so long.
 barnabas_request_duration_seconds | histogram | request | Barnabas
-    Seconds from receiving a request to having its answer. Can be added up over nodes.
+    Seconds from receiving a request to having its response. Can be added up over nodes.
 barnabas_request_exceptions_total | counter | request | Barnabas
     Requests that failed because of a bug; the log has more.
 barnabas_connections_refused_total | counter | | Barnabas
-    Connections refused because there were too many.
+    Connections rejected because there were too many.
 barnabas_http_connections_refused_total | counter | | Barnabas
-    Connections to this page refused, or closed to make room, because there were too many.
+    Connections to this page rejected, or closed to make room, because there were too many.
 barnabas_metrics_dropped_samples | gauge | | Barnabas
-    Series that this page has no room for: the last partitions and groups are missing.
+    Series dropped at the page's size limit: the last partitions and groups are missing.
 
 # Partitions
 kafka_cluster_partition_replicascount | gauge | topic, partition | Partition ReplicasCount
@@ -527,7 +527,7 @@ kafka_consumergroup_lag | gauge | consumergroup, topic, partition | kafka_export
 kafka_server_sharepartitionmetrics_inflightmessagecount | gauge | group, topic, partition | SharePartitionMetrics InFlightMessageCount
     Offsets from a share group's start offset to the end of the last batch handed out, while the group has members at this leader.
 barnabas_share_group_lag | gauge | group, topic, partition | Barnabas
-    Records that a share group has neither accepted nor set aside, wherever the partition is led.
+    Records that a share group has neither accepted nor archived, wherever the partition is led.
 """
 
 

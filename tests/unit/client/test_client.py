@@ -200,7 +200,7 @@ def test_an_api_that_the_cluster_has_not_is_told() -> None:
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "it speaks HTTP"),
         (b"\x15\x03\x03\x00\x02\x02\x46", "it wants TLS: set security.protocol=SSL"),
         (b"\xff\xff\xff\xff....", "its answer is no answer of Kafka's"),
-        (b"\x00\x00\x00\x05\x00\x00\x00\x63\x00", "its answer cannot be read: answer 99 came"),
+        (b"\x00\x00\x00\x05\x00\x00\x00\x63\x00", "its answer cannot be read: got response 99 instead of"),
         (None, r"without an answer: it probably wants a login \(security.protocol=SASL_PLAINTEXT\)"),
     ],
 )

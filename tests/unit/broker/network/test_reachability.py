@@ -77,11 +77,11 @@ async def listener(answer: bytes | None) -> AsyncIterator[int]:
 @pytest.mark.parametrize(
     ("answer", "cause"),
     [
-        (None, "it accepts connections, but answers nothing"),
+        (None, "it accepts connections, but does not respond"),
         (b"", "the peer closed the connection before it sent anything: it may expect TLS"),
         (b"\x15\x03\x03\x00\x02\x02\x0a", "it speaks TLS, and was asked in plain text"),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "it speaks HTTP"),
-        (b"SSH-2.0-OpenSSH_9.2\r\n", "the peer sent no valid answer"),
+        (b"SSH-2.0-OpenSSH_9.2\r\n", "the peer sent an invalid response"),
     ],
 )
 async def test_what_listens_there_is_named(answer: bytes | None, cause: str) -> None:

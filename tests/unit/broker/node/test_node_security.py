@@ -151,7 +151,7 @@ async def test_stores_change_with_the_configuration() -> None:
     [
         (AUTHORITY.identity(organization_name="Other"), "the new certificate is that of .*O=Other"),
         (AUTHORITY.identity("localhost"), r"the new certificate lacks 127\.0\.0\.1, which the old one has"),
-        (AUTHORITY.trust, "gets none while it is open"),
+        (AUTHORITY.trust, "adding one needs a restart"),
         ({"ssl.keystore.location": "/key"}, "exclude each other"),
     ],
 )

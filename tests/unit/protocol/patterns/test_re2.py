@@ -57,7 +57,7 @@ def test_names_of_topics(pattern: str, good: str, bad: str) -> None:
         ("(?=a)", "invalid or unsupported Perl syntax"),
         ("(?<!a)", "invalid named capture"),
         ("(?<a>b)(?P<a>c)", "duplicate capture group name"),
-        ("(" * 500, "groups lie too deep in each other"),
+        ("(" * 500, "groups are nested too deeply"),
         ("(a{1000}){1000}", "the pattern is too large"),
         ("a" * (LENGTH_MAX + 1), f"longer than {LENGTH_MAX} characters"),
     ],

@@ -143,7 +143,7 @@ async def test_plain_text_on_a_port_of_tls_is_told(caplog: pytest.LogCaptureFixt
         client = await harness.connect()
         client.send(b"aone")
         assert await client.is_closed()
-        assert "it speaks plain text to a listener of TLS" in caplog.text
+        assert "it sent plaintext to a TLS listener" in caplog.text
 
 
 async def test_who_only_looks_whether_somebody_listens_is_no_failure() -> None:
@@ -210,7 +210,7 @@ async def test_a_client_that_the_rules_have_no_name_for_is_refused(caplog: pytes
         client = await harness.connect(Outgoing("SSL", {**AUTHORITY.trust, **AUTHORITY.identity("x@y")}).tls())
         client.send(b"aone")
         assert await client.is_closed()
-        assert "no rule of ssl.principal.mapping.rules fits" in caplog.text
+        assert "no rule of ssl.principal.mapping.rules matches" in caplog.text
         assert harness.toy.started == []
 
 
@@ -222,7 +222,7 @@ async def test_a_failure_that_comes_again_and_again_is_told_once(caplog: pytest.
             client.send(b"aone")
             assert await client.is_closed()
         await until(lambda: harness.server.failed_authentications["PLAINTEXT"] == 3)
-        assert caplog.text.count("it speaks plain text") == 1
+        assert caplog.text.count("it sent plaintext") == 1
 
 
 async def test_a_damaged_handshake_harms_nobody_else() -> None:
