@@ -77,7 +77,7 @@ def parse(words: Sequence[str]) -> AclSpec:
 def _suggest_word(word: str, *, is_first: bool) -> str:
     legal = (*ROLES, *OPERATION_WORDS)
     who = f"; or User:{word}, if you mean a user" if is_first else ""
-    return f"{word} is no operation: there are {', '.join(legal)}{did_you_mean(word, legal)}{who}"
+    return f"{word} is not an operation: there are {', '.join(legal)}{did_you_mean(word, legal)}{who}"
 
 
 def _pattern(kind: ResourceType, name: str) -> Pattern:
@@ -131,7 +131,7 @@ def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
     known = (*OPERATIONS[pattern.type], Operation.ALL)
     if operation not in known:
         legal = ", ".join(word for word, each in OPERATION_WORDS.items() if each in known)
-        raise AclSyntaxError(f"{word} is no operation on a {kind}: there are {legal}")
+        raise AclSyntaxError(f"{word} is not an operation on a {kind}: there are {legal}")
     return [operation]
 
 

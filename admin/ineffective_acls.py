@@ -68,7 +68,7 @@ def _problem_with_host(client: Client, host: str) -> str | None:
     try:
         ip_address(host)
     except ValueError:
-        return f"{host or 'an empty text'} is no address of a host: give one such as 10.0.0.7, or * for all"
+        return f"{host or 'an empty text'} is not an IP address: give one such as 10.0.0.7, or * for all"
     compared = java_address(host)
     return None if compared == host else f"{host} is compared as {compared}: give it in that form"
 

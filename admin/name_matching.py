@@ -42,7 +42,7 @@ def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, wit
             hidden = () if with_internal or each.startswith("__") else INTERNAL
             fitting = [name for name in known if name not in hidden and fnmatchcase(name, each)]
             if not fitting:
-                raise UnknownNameError(f"No {kind} fits {each}")
+                raise UnknownNameError(f"No {kind} matches {each}")
             found += fitting
     return sorted(set(found))
 

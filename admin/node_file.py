@@ -71,7 +71,7 @@ class NodeFile:
         for endpoint in self._config.advertised_listeners if self._config.is_broker else ():
             if endpoint.listener_name == name:
                 return str(Address(endpoint.host or "localhost", endpoint.port))
-        raise ClientError(f"{self._file} is the file of a node that is no broker: name a broker with -b HOST:PORT")
+        raise ClientError(f"{self._file} is the file of a node that is not a broker: name a broker with -b HOST:PORT")
 
     def client_properties(self, servers: Collection[Address], *, of_controllers: bool) -> dict[str, str]:
         """Returns the properties of a client that authenticates as this node. Raises ClientError if that is
@@ -121,7 +121,7 @@ class NodeFile:
         """Returns this node as a controller. Raises ClientError if it is not one, or is not formatted."""
         config = self._config
         if not config.is_controller:
-            raise ClientError(f"{self._file} is of a node that is no controller: process.roles does not name it")
+            raise ClientError(f"{self._file} is of a node that is not a controller: process.roles does not name it")
         directory = config.metadata_log_dir
         try:
             found = read_meta_properties(DiskFiles(), directory)

@@ -55,7 +55,7 @@ def parse_offset_spec(text: str) -> OffsetSpec:
         return named
     found = _OFFSET.fullmatch(text)
     if found is None or int(found[2]) > LONG_MAX:
-        raise argparse.ArgumentTypeError(f"{text!r} is no place: write {HELP}")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a position: write {HELP}")
     return OffsetSpec(_SIGNED[found[1]], int(found[2]))
 
 

@@ -56,7 +56,7 @@ def parse_size(text: str) -> int:
     """Returns a number of bytes, from a text such as 1500, 10MB, 1.5GB or 64MiB."""
     found = _SIZE.fullmatch(text.strip())
     if found is None:
-        raise ArgumentTypeError(f"{text!r} is no size: write it as 1500, 10MB or 64MiB")
+        raise ArgumentTypeError(f"{text!r} is not a size: write it as 1500, 10MB or 64MiB")
     number, unit, binary = found.groups()
     whole, _, fraction = number.partition(".")
     factor = (1024 if binary else 1000) ** " kmgt".index((unit or " ").lower())
@@ -70,7 +70,7 @@ def parse_duration(text: str) -> float:
     """Returns seconds, from a text such as 90s, 15m, 1.5h or 7d."""
     found = _DURATION.fullmatch(text.strip())
     if found is None:
-        raise ArgumentTypeError(f"{text!r} is no duration: write it as 90s, 15m, 2h or 7d")
+        raise ArgumentTypeError(f"{text!r} is not a duration: write it as 90s, 15m, 2h or 7d")
     return float(found[1]) * _SECONDS[found[2].lower()]
 
 
@@ -88,5 +88,5 @@ def parse_timestamp(text: str) -> int:
         return max(round(datetime.fromisoformat(text).timestamp() * 1000), 0)
     except (ValueError, OverflowError):
         raise ArgumentTypeError(
-            f"{text!r} is no time: write it as 2026-01-31, 2026-01-31T09:30, 2h for two hours ago, or @MILLISECONDS"
+            f"{text!r} is not a time: write it as 2026-01-31, 2026-01-31T09:30, 2h for two hours ago, or @MILLISECONDS"
         ) from None

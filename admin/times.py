@@ -21,7 +21,7 @@ def timestamp_ms(text: str) -> int:
     except ValueError:
         when = None
     if when is None or "T" not in text:
-        raise ClientError(f"{text} is no time: it must be written as 2026-01-31T09:30:00.000")
+        raise ClientError(f"{text} is not a time: it must be written as 2026-01-31T09:30:00.000")
     return round((when if when.tzinfo is not None else when.replace(tzinfo=UTC)).timestamp() * 1000)
 
 
@@ -30,7 +30,7 @@ def duration_s(text: str) -> float:
     found = _DURATION.fullmatch(text)
     parts = found.groups() if found is not None else ()
     if not any(parts[1:]):
-        raise ClientError(f"{text} is no duration: it must be written as P1DT2H3M4S")
+        raise ClientError(f"{text} is not a duration: it must be written as P1DT2H3M4S")
     sign, days, hours, minutes, seconds = parts
     total = int(days or 0) * 86400 + int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(seconds or 0)
     return -total if sign == "-" else total

@@ -92,7 +92,7 @@ def _from_json(file: str, text: str) -> Iterator[Entry]:
             raise ClientError(f"{file}: object {number} has no topic, partition and offset") from None
         (topic, partition), offset = entry.partition, entry.offset
         if not isinstance(topic, str) or not isinstance(entry.group, str | None):
-            raise ClientError(f"{file}: object {number}: topic and group must be texts")
+            raise ClientError(f"{file}: object {number}: topic and group must be strings")
         if not all(type(each) in (int, float) and each >= 0 and each % 1 == 0 for each in (partition, offset)):
             raise ClientError(f"{file}: object {number}: partition and offset must be numbers")
         yield Entry(entry.group, TopicPartition(topic, int(partition)), int(offset), found.get("type"))

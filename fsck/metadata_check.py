@@ -30,7 +30,7 @@ from storage.checkpoints import PARTITION_METADATA
 from storage.files import ReadableFiles
 
 FROM_OTHERS: Final = (
-    "where other controllers are a majority, replace this one as if its disk was lost; else go back to a backup"
+    "where other controllers are a majority, replace this one as if its disk was lost; otherwise restore a backup"
 )
 
 

@@ -190,7 +190,7 @@ class _Planner:
         if not found:
             return steps, []
         if self._is_follower:
-            text = "gives up this copy, and the next start fetches it from the controllers"
+            text = "discards this copy, and the next start fetches it from the controllers"
             return [*steps, MetadataStep(self._files, self._directory, self._files.list_dir(self._path), text)], []
         needless = self._needless()
         if needless is None:

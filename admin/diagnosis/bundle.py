@@ -290,7 +290,7 @@ def _end_of_log(path: Path) -> str:
             data = file.read(LOG_BYTES_MAX + 4)
     text, _ = decode_text(data, "log")
     if "\0" in text:
-        raise ConfigError("it is no text")
+        raise ConfigError("it is not text")
     return text
 
 

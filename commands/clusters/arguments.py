@@ -89,7 +89,10 @@ def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> No
     """
     add_cluster(parser, is_again=is_again)
     shape = parser.add_mutually_exclusive_group()
-    for each, text in ((OutputMode.JSON, "print an object a line, as in a pipe"), (OutputMode.TABLE, "print a table")):
+    for each, text in (
+        (OutputMode.JSON, "print one object per line, as in a pipe"),
+        (OutputMode.TABLE, "print a table"),
+    ):
         shape.add_argument(
             f"--{each.value}",
             dest="shape",
@@ -111,13 +114,13 @@ def add_cluster(parser: argparse.ArgumentParser, *, is_again: bool = False) -> N
         "--bootstrap-server",
         metavar="HOST:PORT,...",
         default=default(None),
-        help=f"addresses of brokers; else ${BOOTSTRAP}, bootstrap.servers in FILE, or {DEFAULT_BOOTSTRAP}",
+        help=f"addresses of brokers; default: ${BOOTSTRAP}, bootstrap.servers in FILE, or {DEFAULT_BOOTSTRAP}",
     )
     parser.add_argument(
         "--command-config",
         metavar="FILE",
         default=default(os.environ.get(COMMAND_CONFIG, "").strip() or None),
-        help=f"properties of a Kafka client, for TLS and logins (${COMMAND_CONFIG})",
+        help=f"properties of a Kafka client, for TLS and SASL (${COMMAND_CONFIG})",
     )
 
 
@@ -128,7 +131,7 @@ def add_template(parser: argparse.ArgumentParser) -> None:
         "--format",
         dest="template",
         metavar="TEXT",
-        help=r"print this for each, with values of the JSON in braces: '{topic}\t{partitions}'",
+        help=r"a template for each row, with JSON keys in braces: '{topic}\t{partitions}'",
     )
 
 

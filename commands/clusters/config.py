@@ -40,9 +40,7 @@ def add(parser: argparse.ArgumentParser) -> None:
             if metavar:
                 add_names(each, kind, help_text, name="name", metavar=metavar)
             if verb == "get":
-                each.add_argument(
-                    "keys", metavar="KEY", nargs="*", help="a setting; all that were changed unless given"
-                )
+                each.add_argument("keys", metavar="KEY", nargs="*", help="a setting (default: all changed ones)")
                 each.add_argument("-a", "--all", action="store_true", help="also settings that have their defaults")
             elif verb == "set":
                 each.add_argument("settings", metavar="KEY=VALUE", nargs="+", type=key_value, help="the new value")

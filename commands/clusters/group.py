@@ -29,7 +29,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
 
     listing = add_action(actions, "list", _run_list, "list consumer, share and streams groups")
-    listing.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES}; all unless given")
+    listing.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES} (default: all)")
     listing.add_argument(
         "--state", metavar="STATE", action="append", default=[], help="only in this state (repeatable)"
     )
@@ -40,7 +40,9 @@ def add(parser: argparse.ArgumentParser) -> None:
         default=[],
         help="only of this type (repeatable)",
     )
-    listing.add_argument("--all", action="store_true", help="with groups that read no topics, such as Kafka Connect's")
+    listing.add_argument(
+        "--all", action="store_true", help="include groups that read no topics, such as Kafka Connect's"
+    )
 
     describe = add_action(
         actions,
@@ -54,7 +56,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     seek.add_argument("name", metavar="GROUP", help="a group without members, or a new one")
     where = seek.add_mutually_exclusive_group(required=True)
     where.add_argument("--to", type=parse_offset_spec, metavar="PLACE", help=HELP)
-    where.add_argument("--by", type=int, metavar="N", help="so many records later, or with -N earlier")
+    where.add_argument("--by", type=int, metavar="N", help="shift the offsets by N records, which may be negative")
     where.add_argument(
         "--from-file", metavar="FILE", help="the offsets in a file, as `export` or Kafka's tools write it"
     )
@@ -73,11 +75,11 @@ def add(parser: argparse.ArgumentParser) -> None:
     )
 
     export = add_action(actions, "export", _run_export, "print the offsets of groups, for `import`")
-    export.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES}; all unless given")
+    export.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES} (default: all)")
 
     importing = add_action(actions, "import", _run_import, "set offsets of groups from a file", asks=True)
     importing.add_argument("file", metavar="FILE", help="a file with the output of `export`")
-    importing.add_argument("names", metavar="GROUP", nargs="*", help="only these groups; all in the file unless given")
+    importing.add_argument("names", metavar="GROUP", nargs="*", help="only these groups (default: all in the file)")
     importing.add_argument("--as", dest="other", metavar="GROUP", help="set them for this group instead")
     _add_change_options(importing)
 

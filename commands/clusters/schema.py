@@ -38,18 +38,18 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_registry(parser)
 
     listing = _action(actions, "list", _run_list, "list subjects with their latest versions")
-    add_names(listing, "subject", f"{_NAMES}; all unless given", count="*")
-    listing.add_argument("--versions", action="store_true", help="with all their versions")
-    listing.add_argument("--deleted", action="store_true", help="with all versions, also the soft-deleted ones")
+    add_names(listing, "subject", f"{_NAMES} (default: all)", count="*")
+    listing.add_argument("--versions", action="store_true", help="list all versions")
+    listing.add_argument("--deleted", action="store_true", help="list all versions, including soft-deleted ones")
 
     show = _action(actions, "show", _run_show, "show a schema")
     add_names(show, "subject", _SUBJECT, count="?", name="subject")
-    show.add_argument("--version", type=number, metavar="N", help="this version; else the latest")
+    show.add_argument("--version", type=number, metavar="N", help="this version (default: the latest)")
     show.add_argument("--id", type=number, metavar="N", help="the schema of this id, instead of a subject's")
-    show.add_argument("--text", action="store_true", help="print the schema alone, as for a file")
+    show.add_argument("--text", action="store_true", help="print only the schema text")
 
     register = _action(actions, "register", _run_register, "register a schema as the next version of a subject")
-    check = _action(actions, "check", _run_check, "check whether a subject would take a schema")
+    check = _action(actions, "check", _run_check, "check whether a subject would accept a schema")
     for each in (register, check):
         add_names(each, "subject", _SUBJECT, name="subject")
         each.add_argument("file", metavar="FILE", help="Avro, JSON Schema or Protobuf; - for standard input")
@@ -61,18 +61,22 @@ def add(parser: argparse.ArgumentParser) -> None:
             action="append",
             default=[],
             metavar="NAME=SUBJECT[:VERSION]",
-            help="where a type or a file is that the schema uses (repeatable)",
+            help="a type or file that the schema refers to (repeatable)",
         )
-    register.add_argument("--normalize", action="store_true", help="the order of properties makes no new version")
-    check.add_argument("--version", type=number, metavar="N", help="against this version; else as the level says")
+    register.add_argument(
+        "--normalize", action="store_true", help="normalize the schema, so that property order is ignored"
+    )
+    check.add_argument(
+        "--version", type=number, metavar="N", help="against this version; default: those that the level requires"
+    )
 
     delete = _action(actions, "delete", _run_delete, "delete subjects, or one version", asks=True)
     add_names(delete, "subject", _NAMES, count="+")
-    delete.add_argument("--version", type=number, metavar="N", help="this version alone")
-    delete.add_argument("--permanent", action="store_true", help="forget the ids too: records become unreadable")
+    delete.add_argument("--version", type=number, metavar="N", help="only this version")
+    delete.add_argument("--permanent", action="store_true", help="also delete the ids: records become unreadable")
 
-    level = _action(actions, "level", _run_level, "show or change which new versions count as compatible")
-    add_names(level, "subject", f"{_NAMES}; else the default of all subjects", count="*")
+    level = _action(actions, "level", _run_level, "show or change the compatibility level")
+    add_names(level, "subject", f"{_NAMES}; without one, the registry's default", count="*")
     change = level.add_mutually_exclusive_group()
     change.add_argument("--set", type=_parse_level, choices=LEVELS, metavar="LEVEL", help=", ".join(LEVELS))
     change.add_argument("--unset", action="store_true", help="go back to the default")
@@ -91,7 +95,9 @@ def _parse_level(text: str) -> str:
 def _parse_reference(text: str) -> tuple[str, str, int | None]:
     found = re.fullmatch(r"([^=]+)=(.+?)(?::(\d{1,9}))?", text, re.ASCII)
     if found is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is no reference: write it as NAME=SUBJECT or NAME=SUBJECT:VERSION")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a reference: write it as NAME=SUBJECT or NAME=SUBJECT:VERSION"
+        )
     return found[1], found[2], None if found[3] is None else int(found[3])
 
 

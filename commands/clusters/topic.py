@@ -39,22 +39,22 @@ def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
 
     listing = add_action(actions, "list", _run_list, "list topics")
-    add_names(listing, "topic", f"{_NAMES}; all unless given", count="*")
-    listing.add_argument("--internal", action="store_true", help="with Kafka's own topics")
+    add_names(listing, "topic", f"{_NAMES} (default: all)", count="*")
+    listing.add_argument("--internal", action="store_true", help="include internal topics")
 
     describe = add_action(actions, "describe", _run_describe, "show topics with their partitions and settings")
-    add_names(describe, "topic", f"{_NAMES}; all unless given", count="*")
+    add_names(describe, "topic", f"{_NAMES} (default: all)", count="*")
 
     create = add_action(actions, "create", _run_create, "create topics")
     add_names(create, "topic", "the name of a new topic", count="+")
     create.add_argument(
-        "-p", "--partitions", type=int, metavar="N", help="the number of partitions; else the cluster's default"
+        "-p", "--partitions", type=int, metavar="N", help="the number of partitions (default: the cluster's)"
     )
     create.add_argument(
-        "-r", "--replicas", type=int, metavar="N", help="the replicas of each; else the cluster's default"
+        "-r", "--replicas", type=int, metavar="N", help="the replication factor (default: the cluster's)"
     )
     add_settings(create)
-    create.add_argument("--if-not-exists", action="store_true", help="it is no error if the topic exists")
+    create.add_argument("--if-not-exists", action="store_true", help="succeed if the topic exists")
 
     alter = add_action(actions, "alter", _run_alter, "change settings of topics, or give them more partitions")
     add_names(alter, "topic", _NAMES, count="+")
@@ -64,7 +64,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     delete = add_action(actions, "delete", _run_delete, "delete topics with all their records", asks=True)
     add_names(delete, "topic", _NAMES, count="+")
-    delete.add_argument("--if-exists", action="store_true", help="it is no error if there is no such topic")
+    delete.add_argument("--if-exists", action="store_true", help="succeed if the topic is missing")
 
     trim = add_action(
         actions,

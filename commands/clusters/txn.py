@@ -49,22 +49,22 @@ def add(parser: argparse.ArgumentParser) -> None:
         actions,
         "find-hanging",
         _run_find_hanging,
-        "find transactions that will never end, and that hold up consumers",
+        "find transactions that will never end, and so block consumers",
     )
-    finding.add_argument("names", metavar="TOPIC", nargs="*", help="only in these topics; in all unless given")
+    finding.add_argument("names", metavar="TOPIC", nargs="*", help="only in these topics (default: all)")
     finding.add_argument(
         "--idle",
         type=parse_duration,
         default=IDLE,
         metavar="TIME",
-        help=f"only transactions that have written nothing for so long ({IDLE}): it must be more than a "
+        help=f"only transactions that have written nothing for this long ({IDLE}): it must be more than a "
         "transaction may last",
     )
 
     abort = add_action(actions, "abort", _run_abort, "abort a transaction", asks=True)
     which = abort.add_mutually_exclusive_group(required=True)
     which.add_argument(
-        "name", metavar="TRANSACTIONAL_ID", nargs="?", help="the transactional id; its producer can write no more"
+        "name", metavar="TRANSACTIONAL_ID", nargs="?", help="the transactional id; its producer is fenced"
     )
     which.add_argument("--hanging", metavar="TOPIC:N", help="the hanging transaction in this partition")
 

@@ -34,8 +34,10 @@ def _parser() -> Parser:
     cluster_id = commands.add_parser("cluster-id", help="print the id of the cluster")
     endpoints = commands.add_parser("list-endpoints", help="print the addresses of brokers or controllers")
     endpoints.add_argument("--include-fenced-brokers", action="store_true", help="also brokers that are fenced")
-    unregister = commands.add_parser("unregister", help="forget a broker that is gone for good")
-    of_controller = commands.add_parser("unregister-controller", help="forget a controller that is gone for good")
+    unregister = commands.add_parser("unregister", help="unregister a broker that is permanently gone")
+    of_controller = commands.add_parser(
+        "unregister-controller", help="unregister a controller that is permanently gone"
+    )
     for command in (unregister, of_controller):
         command.add_argument("--id", "-i", type=int, required=True, metavar="ID", help="its node.id")
     for command in (cluster_id, endpoints, unregister, of_controller):

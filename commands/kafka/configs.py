@@ -37,7 +37,7 @@ OPTIONS: Final = Options(
         COMMAND_CONFIG,
         Option("describe", "print settings"),
         Option("alter", "change settings"),
-        Option("all", "describe also settings that nobody has changed"),
+        Option("all", "also describe settings that have their defaults"),
         Option("add-config", "settings to change; [a,b] is a value with a comma", ValueMode.TEXT, "KEY=VALUE,..."),
         Option("add-config-file", "a file of properties to set", ValueMode.TEXT, "FILE"),
         Option("delete-config", "settings to reset", ValueMode.TEXT, "KEY,..."),
@@ -62,7 +62,7 @@ OPTIONS: Final = Options(
         Option("client-defaults", "the same for all client ids"),
         Option("ip", "the same for the quotas of an address", ValueMode.TEXT, "ADDRESS"),
         Option("ip-defaults", "the same for all addresses"),
-        Option("force", "without effect, because nothing is asked"),
+        Option("force", "ignored, because there are no prompts"),
     ),
 )
 

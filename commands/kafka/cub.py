@@ -28,7 +28,7 @@ LATER: Final = (
 
 def run(arguments: Sequence[str]) -> int:
     if arguments and arguments[0] in LATER:
-        raise UsageError(f"cub {arguments[0]} is not served yet; kafka-ready and zk-ready are")
+        raise UsageError(f"cub {arguments[0]} is not supported yet; kafka-ready and zk-ready are")
     options = _parser().parse_args(arguments)
     return _zk_ready(options) if options.command == "zk-ready" else _kafka_ready(options)
 

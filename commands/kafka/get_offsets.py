@@ -29,14 +29,14 @@ OPTIONS: Final = Options(
     "An interactive shell for getting topic-partition offsets.",
     (
         BOOTSTRAP_SERVER,
-        Option("broker-list", "the same, as older releases had it", ValueMode.TEXT, "HOST:PORT,..."),
+        Option("broker-list", "the older name of that option", ValueMode.TEXT, "HOST:PORT,..."),
         COMMAND_CONFIG,
         Option("topic", "a name or a regular expression", ValueMode.TEXT, "TOPIC"),
         Option("partitions", "only these partitions", ValueMode.TEXT, "N,..."),
         Option("topic-partitions", "topics and partitions, as orders:0-3,letters:1", ValueMode.TEXT, "RULE,..."),
         Option("time", "latest, earliest, max-timestamp, or a time in milliseconds", ValueMode.TEXT, "TIME"),
-        Option("exclude-internal-topics", "leave out Kafka's own topics"),
-        Option("offsets", "without effect, as with Apache Kafka since 3.0", ValueMode.NUMBER, "N"),
+        Option("exclude-internal-topics", "exclude internal topics"),
+        Option("offsets", "ignored, as in Apache Kafka since 3.0", ValueMode.NUMBER, "N"),
         Option("max-wait-ms", "the same", ValueMode.NUMBER, "MS"),
     ),
 )

@@ -63,8 +63,8 @@ TOPICS: Final = (
     Option("all-topics", "all topics in which the group has offsets"),
 )
 RELATIVE: Final = (
-    Option("shift-by", "reset to so many records later, or earlier", ValueMode.NUMBER, "N"),
-    Option("by-duration", "reset to so long ago, as P1DT12H", ValueMode.TEXT, "DURATION"),
+    Option("shift-by", "shift the offsets forward or back", ValueMode.NUMBER, "N"),
+    Option("by-duration", "reset to this long ago, as P1DT12H", ValueMode.TEXT, "DURATION"),
 )
 _ACTIONS: Final = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 _FITTING: Final = {

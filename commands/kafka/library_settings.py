@@ -90,7 +90,7 @@ _LEVEL_MAX: Final = 12
 _OWN_WAYS: Final = {"producer": (_IGNORES_KEYS, *_LEVELS), "consumer": (_ASSIGNORS,)}
 _CLASSES: Final = ("config.providers", "interceptor.classes", _PARTITIONER, "security.providers")
 _REFUSED: Final = {
-    **dict.fromkeys(_CLASSES, "no class of Java is loaded here"),
+    **dict.fromkeys(_CLASSES, "Java classes cannot be loaded"),
     "transactional.id": "records are written without transactions",
 }
 """These affect records, so ignoring them would surprise the user."""
@@ -166,7 +166,7 @@ def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: 
     if reset == "none":
         words["auto.offset.reset"] = "error"
     elif reset.startswith("by_duration:"):
-        raise ClientError(f"auto.offset.reset={escape(reset)} is not served yet; `barnabas consume -o 2h` does that")
+        raise ClientError(f"auto.offset.reset={escape(reset)} is not supported yet; `barnabas consume -o 2h` does that")
     if "fetch.max.bytes" in numbers:
         settings["message.max.bytes"] = min(numbers["fetch.max.bytes"], _MESSAGE_BYTES)
     numbers["max.poll.interval.ms"] = max(

@@ -176,5 +176,5 @@ def why_not_written(error: Any, message: Any) -> RefusedError:
     """Returns why a record was not written. librdkafka discards the broker's per-record error messages."""
     text: str = error.str()
     if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
-        text = f"{text}; it has no key, and a compacted topic wants one"
+        text = f"{text}; it has no key, and a compacted topic requires one"
     return RefusedError(error.code(), text, "write", topic=message.topic())

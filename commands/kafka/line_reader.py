@@ -34,7 +34,7 @@ class LineReader:
     def __init__(self, properties: Mapping[str, str]) -> None:
         unknown = properties.keys() - _DEFAULTS.keys() - {NULL_MARKER}
         if unknown:
-            raise ClientError(f"The reader's property {escape(min(unknown))} is not served yet")
+            raise ClientError(f"The reader's property {escape(min(unknown))} is not supported yet")
         known = {**_DEFAULTS, **properties}
         marker = properties.get(NULL_MARKER)
         self._parse_key = _is_true(known["parse.key"])

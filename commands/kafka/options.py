@@ -37,7 +37,7 @@ class Option(NamedTuple):
 BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "addresses of brokers", ValueMode.TEXT, "HOST:PORT,...")
 COMMAND_CONFIG: Final = Option("command-config", "a file of properties for the client", ValueMode.TEXT, "FILE")
 
-_ZOOKEEPER: Final = "this command line cannot go by way of ZooKeeper. Use --bootstrap-server HOST:9092 alone"
+_ZOOKEEPER: Final = "this command line does not support ZooKeeper. Use --bootstrap-server HOST:9092 alone"
 
 
 class ParsedOptions:
@@ -108,7 +108,7 @@ class Options:
         rows = self.rows()
         width = max(len(shown) for shown, _ in rows) + 2
         lines = [f"{shown:<{width}}{help_text}" for shown, help_text in rows]
-        later = f"\nNot served yet: {' '.join(f'--{name}' for name in self.later)}" if self.later else ""
+        later = f"\nNot supported yet: {' '.join(f'--{name}' for name in self.later)}" if self.later else ""
         text = "\n".join([problem, f"Options of {self._command}:", *lines]) + later
         return UsageError(f"{text}\n{examples_text(self._command)}".rstrip())
 
@@ -122,7 +122,7 @@ class Options:
         if name == "zookeeper":
             raise UsageError(f"--zookeeper: {_ZOOKEEPER}")
         if name in self.later:
-            raise UsageError(f"--{name} is not served yet by this {self._command}")
+            raise UsageError(f"--{name} is not supported yet by this {self._command}")
         raise UsageError(f"{escape(name)} is not a recognized option")
 
     def _take(self, option: Option, value: str, words: list[str], values: dict[str, list[str]]) -> None:

@@ -40,7 +40,7 @@ class RecordDecoder:
             return data
         decoded = self._serde.decode(data, (topic, part))
         if decoded is None and self._options.decode and not self._warned:
-            self._warn(f"A {part} of {topic} names schema {schema_id_in(data)}, which is unknown or does not fit it")
+            self._warn(f"A {part} of {topic} names schema {schema_id_in(data)}, which is unknown or does not match it")
         return data if decoded is None else decoded.json
 
     @cached_property

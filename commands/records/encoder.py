@@ -61,7 +61,7 @@ class RecordEncoder:
                 part = "value"
                 value = self._value.value(value) if self._value and value is not None else value
             except SerializationError as error:
-                raise ClientError(f"Record {number}: its {part} does not fit the schema: {error}") from None
+                raise ClientError(f"Record {number}: its {part} does not match the schema: {error}") from None
             yield draft._replace(key=key, value=value)
 
 

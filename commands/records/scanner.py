@@ -86,7 +86,7 @@ class _Input:
 
     def exactly(self, size: int) -> bytes:
         if not 0 <= size <= RECORD_BYTES_MAX:
-            raise ClientError(f"{size} is no size of a text")
+            raise ClientError(f"{size} is not a valid length")
         data = self._source.exactly(size) if size else b""
         self.is_begun |= bool(data)
         if len(data) < size:
@@ -187,7 +187,7 @@ def _records(source: Source, record: Callable[[_Input], ProducerRecord | None]) 
             draft = record(taken)
         except TruncatedInputError:
             if taken.is_begun:
-                raise TruncatedInputError(f"The input ends inside of record {number}") from None
+                raise TruncatedInputError(f"The input ends in the middle of record {number}") from None
             return
         except ClientError as error:
             raise ClientError(f"Record {number}: {error}") from None
@@ -225,7 +225,7 @@ def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:
             case Field() | Headers():
                 is_bounded = False
                 if end is None and (following is not None or is_inside):
-                    raise TemplateError("its end is not known: put some text behind it, or its size before it")
+                    raise TemplateError("its end is ambiguous: put some text after it, or its size before it")
                 if isinstance(part, Field):
                     known.add(part.item)
                 steps.append(_bounded(part, end, is_last=is_last))
@@ -295,7 +295,7 @@ def _pairs(text: bytes) -> Iterator[tuple[str, bytes | None]]:
     for pair in text.split(b",") if text else []:
         name, found, value = pair.partition(b"=")
         if not found:
-            raise ClientError(f"{_shown(pair)} is no header: it must be NAME=VALUE")
+            raise ClientError(f"{_shown(pair)} is not a header: it must be NAME=VALUE")
         yield name.decode(errors="replace"), value
 
 
@@ -319,7 +319,7 @@ def _number(text: bytes, form: str) -> int:
     try:
         return int(text)
     except ValueError:
-        raise ClientError(f"{_shown(text)} is no number") from None
+        raise ClientError(f"{_shown(text)} is not a number") from None
 
 
 def _shown(text: bytes) -> str:

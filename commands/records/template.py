@@ -98,7 +98,7 @@ def _parts(text: str) -> Iterator[Part]:
                 yield Text(_ESCAPES[escape])
                 at += 1
             else:
-                raise TemplateError(f"\\{escape} means nothing: there are \\n, \\r, \\t, \\0, \\xFF and \\\\")
+                raise TemplateError(f"\\{escape} is not valid: there are \\n, \\r, \\t, \\0, \\xFF and \\\\")
         elif character == "%":
             letter = text[at : at + 1]
             at += 1
@@ -147,13 +147,13 @@ def _field(letter: str, form: str | None) -> Field:
         item = Item(_ALIASES.get(letter, letter))
     except ValueError:
         raise TemplateError(
-            f"%{letter} means nothing: there are %t topic, %p partition, %o offset, %T time, %k key, %v value, "
+            f"%{letter} is not valid: there are %t topic, %p partition, %o offset, %T time, %k key, %v value, "
             "%h headers, %K, %V and %H their sizes, and %%"
         ) from None
     form = form or ""
     allowed = TEXT_FORMS if item in TEXTS else (*INTEGER_FORMS, *([ISO] if item is Item.TIMESTAMP else []))
     if form and form not in allowed:
-        raise TemplateError(f"%{letter}{{{form}}} means nothing: %{letter} can be {', '.join(allowed)}")
+        raise TemplateError(f"%{letter}{{{form}}} is not valid: %{letter} can be {', '.join(allowed)}")
     return Field(item, form)
 
 

@@ -41,9 +41,9 @@ def _text_of(file: str) -> str:
         with sys.stdin.buffer if file == STANDARD_INPUT else Path(file).open("rb") as source:
             data = source.read(BYTES_MAX + 1)
         if data.startswith(_CONTAINER) or file.lower().endswith((".avdl", ".avpr")):
-            raise ConfigError("this is Avro's data, IDL or protocol, and no schema: `avro-tools` writes its .avsc")
+            raise ConfigError("this is Avro's data, IDL or protocol, not a schema: `avro-tools` writes its .avsc")
         if len(data) > BYTES_MAX:
-            raise ConfigError(f"it has more than {BYTES_MAX >> 20} MB, and is no schema")
+            raise ConfigError(f"it has more than {BYTES_MAX >> 20} MB, too large for a schema")
         text, _ = decode_text(data, "schema")
     except OSError as error:
         raise ClientError(f"{file} cannot be read: {error.strerror}") from None

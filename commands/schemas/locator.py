@@ -36,7 +36,7 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
         "--schema-registry",
         metavar="URL",
         default=argparse.SUPPRESS if is_again else None,
-        help=f"the address of the registry; else ${VARIABLE}, {REGISTRY_URL} in FILE, "
+        help=f"the address of the registry; default: ${VARIABLE}, {REGISTRY_URL} in FILE, "
         "or port 8081 beside localhost:9092",
     )
 
@@ -90,7 +90,7 @@ def with_remedy(error: ClientError) -> str:
     if isinstance(error, RegistryUnavailableError):
         return f"{text}; start it, or {NAME_IT}"
     if isinstance(error, RegistryRefusedError) and error.code == 404:  # A registry's own codes have five digits.
-        return f"{text}: this may be no Schema Registry; {NAME_IT}"
+        return f"{text}: this may not be a Schema Registry; {NAME_IT}"
     return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefusedError) and error.status == 401 else str(error)
 
 

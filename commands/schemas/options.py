@@ -22,9 +22,11 @@ def add_encoding(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--encode", action="store_true", help="values have the latest schema of TOPIC-value")
     for prefix, part in (("--", "value"), ("--key-", "key")):
         group.add_argument(f"{prefix}schema", metavar="FILE", help=f"{part}s have this schema, which is registered")
-        group.add_argument(f"{prefix}subject", metavar="SUBJECT", help=f"the subject of {part}s; else TOPIC-{part}")
+        group.add_argument(f"{prefix}subject", metavar="SUBJECT", help=f"the subject of {part}s; default: TOPIC-{part}")
         group.add_argument(f"{prefix}schema-id", type=number, metavar="N", help=f"{part}s have the schema of this id")
-        group.add_argument(f"{prefix}message", metavar="NAME", help=f"Protobuf's message of {part}s; else the first")
+        group.add_argument(
+            f"{prefix}message", metavar="NAME", help=f"Protobuf's message of {part}s (default: the first)"
+        )
     add_type(group)
     add_registry(group)
 
@@ -37,5 +39,5 @@ def wants_encoding(options: argparse.Namespace) -> bool:
 def number(text: str) -> int:
     """Parses a version or an id. An argparse type."""
     if not (text.isascii() and text.isdigit() and 0 < int(text[:11]) < 2**31):
-        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 on")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
     return int(text)

@@ -19,7 +19,7 @@ def confirm(question: str, is_agreed: bool) -> None:
     if is_agreed:
         return
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise NotConfirmedError(f"{escape(question)} Without a terminal, agree by --yes. Nothing was done.")
+        raise NotConfirmedError(f"{escape(question)} Without a terminal, confirm with --yes. Nothing was done.")
     print(f"{escape(question)} [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise NotConfirmedError("Nothing was done.")

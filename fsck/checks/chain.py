@@ -125,7 +125,7 @@ class BatchChain:
         """Reads a batch that is torn or larger than a chunk. It is loaded into memory only if its CRC matches."""
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:
-            return f"a torn batch: the file ends {remaining} bytes behind its beginning"
+            return f"a torn batch: the file ends {remaining} bytes after its beginning"
         size = _PREFIX.unpack_from(self._chunk)[1] + LOG_OVERHEAD_BYTES
         if size > remaining:
             return f"a torn batch: {remaining} of {size} bytes are there"

@@ -34,7 +34,7 @@ _NAMED_MAX: Final = 3
 _SET_ASIDE: Final = {
     DirectoryKind.DELETE: "deleted partitions, which the next start removes",
     DirectoryKind.STRAY: "partitions that did not belong to this node, which are kept until you remove them",
-    DirectoryKind.FUTURE: "copies on their way from another directory, which the next start continues",
+    DirectoryKind.FUTURE: "copies in progress from another directory, which the next start continues",
 }
 
 
@@ -132,7 +132,7 @@ class DirectoryCheck:
             folders = "1 folder" if len(names) == 1 else f"{len(names)} folders"
             self._findings.add(FindingKind.NOTE, self._path, f"{folders} of {_SET_ASIDE[kind]}: {_some_of(names)}")
         if foreign:
-            problem = f"Apache Kafka does not start with folders that are no partitions: {_some_of(foreign)}"
+            problem = f"Apache Kafka does not start with folders that are not partitions: {_some_of(foreign)}"
             self._findings.add(FindingKind.NOTE, self._path, problem)
         self._compare_recovery_points(recovery_points)
         self._compare_log_start_offsets(log_start_offsets)
@@ -284,9 +284,7 @@ def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryR
         for name, log in report.logs.items():
             if log.topic_id not in (None, topics.get(name.topic)):
                 known = "another topic of this name" if name.topic in topics else "no such topic"
-                problem = (
-                    f"the cluster has {known}; the next start sets the log aside, under a name that ends in -stray"
-                )
+                problem = f"the cluster has {known}; the next start renames the log to a name that ends in -stray"
                 findings.add(FindingKind.NOTE, f"{path}/{name}", problem)
 
 

@@ -26,7 +26,7 @@ class DiskReader:
         mode = os.fstat(file.fileno()).st_mode
         if not stat.S_ISREG(mode):
             number = errno.EISDIR if stat.S_ISDIR(mode) else errno.EINVAL
-            raise OSError(number, "it is no regular file", path)
+            raise OSError(number, "it is not a regular file", path)
         return file
 
     def exists(self, path: str) -> bool:

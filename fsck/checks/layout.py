@@ -13,7 +13,7 @@ from storage.segment import CLEANED, DELETED, LOG, SUFFIXES, SWAP
 
 _MEANINGS: Final = {
     DELETED: "of deleted segments, which the next start removes",
-    CLEANED: "of a compaction that did not come to its end, which the next start removes",
+    CLEANED: "of a compaction that did not finish, which the next start removes",
     SWAP: "of a compaction that did, which the next start puts in the place of the old ones",
 }
 

@@ -223,7 +223,7 @@ class LogCheck:
                 remedy = "remove the file, and the next start writes it again" if was_flushed else ""
                 self._findings.add(FindingKind.DAMAGE, path, str(error), remedy)
             elif not was_flushed and self._next_offset > self._start_offset:
-                problem = "without it the topic of the records is not known; the next start sets the log aside"
+                problem = "without it the topic of the records is not known; the next start renames the log as stray"
                 self._findings.add(FindingKind.REPAIR, path, problem)
             elif self._files.exists(path):
                 self._findings.add(FindingKind.REPAIR, path, "it is torn; the node writes it again")
@@ -242,7 +242,7 @@ class LogCheck:
         is_synced = self._is_synced(broken.next_offset)
         kind, problem, remedy = FindingKind.DAMAGE, broken.problem, COPY_ANEW
         if following is not None:
-            problem += f"; sound ones go on at position {following.position}, offset {following.base_offset}"
+            problem += f"; valid ones resume at position {following.position}, offset {following.base_offset}"
             if not is_synced:
                 problem += ", and the next start cuts off all of them"
                 remedy = "if no other replica is in sync, use `barnabas fsck --repair` before the node starts"

@@ -241,9 +241,7 @@ class _Planner:
                 if path != kept:
                     aside.add((path, str(name)))
                     new_name = marked_name(name, DirectoryKind.STRAY, self._new_uuid())
-                    why = (
-                        f"sets it aside: the same partition in {kept} is the one that the cluster uses or goes further"
-                    )
+                    why = f"renames it as stray: the same partition in {kept} is in use, or has more records"
                     self._steps.append(Rename(self._files, path, str(name), new_name, why))
         return aside
 

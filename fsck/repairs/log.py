@@ -91,7 +91,7 @@ class LogStep:
         if not plan.is_changed:
             return "writes its indexes and other files again"
         if not plan.segments and not plan.removed:
-            return "begins it again behind the lost records"
+            return "restarts it after the lost records"
         count = sum(segment.is_changed for segment in plan.segments) + len(plan.removed)
         return f"writes {count} of {len(plan.segments) + len(plan.removed)} segments again, with their indexes"
 

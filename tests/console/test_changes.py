@@ -195,7 +195,7 @@ def test_a_right_is_given_and_removed_alone(served: Served) -> None:
     assert "Tick the operations" in send(served.app, address).text
     assert send(served.app, address, **{f"may-{Operation.READ.value}": "1"}).status == 303
     assert rights() == literal | {("logs", "PREFIXED", "DESCRIBE")}
-    for wrong, why in (({"host": "example.org"}, "is no address"), ({"kind": "cluster"}, "is about a topic")):
+    for wrong, why in (({"host": "example.org"}, "is not an IP address"), ({"kind": "cluster"}, "is about a topic")):
         assert why in send(served.app, "/access/rights/new", **{**fields, **wrong}).text
 
 
@@ -205,7 +205,7 @@ def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
             return describe_quotas(client, {}, is_strict=False)
 
     fields = {"user": "anna", "default-client-id": "1", "key": "producer_byte_rate"}
-    assert "is no size" in send(served.app, "/access/quotas/set", **fields, value="much").text
+    assert "is not a size" in send(served.app, "/access/quotas/set", **fields, value="much").text
     assert "an address alone" in send(served.app, "/access/quotas/set", **fields, value="1", ip="10.0.0.1").text
     assert send(served.app, "/access/quotas/set", **fields, value="12345678").status == 303
     (change,) = _links(served, "/access/quotas", "Change")

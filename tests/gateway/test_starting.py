@@ -116,7 +116,7 @@ def test_a_command_takes_no_registry_of_another_cluster_for_its_own(monkeypatch:
         with pytest.raises(ClientError, match="is that of another cluster"):
             locator.registry_of(parser.parse_args(["list", "-b", other.bootstrap_servers]))
         named = parser.parse_args(["list", "-b", own.bootstrap_servers, "--schema-registry", own.rest_proxy_url])
-        with pytest.raises(ClientError, match="may be no Schema Registry"), locator.open_registry(named) as registry:
+        with pytest.raises(ClientError, match="may not be a Schema Registry"), locator.open_registry(named) as registry:
             registry.subjects()
 
 

@@ -155,7 +155,7 @@ def test_produce_encodes_keys_and_stops_at_a_misfit(proxy: Proxy, unique: Unique
     key, value = saved(tmp_path, "k.avsc", '{"type": "string"}'), saved(tmp_path, "v.json", json.dumps(money))
     lines = "ann:123456789012345678.91\n7:\nbob:[\nlast:1\n"
     done = run(proxy, f"produce {topic} -K : -Z --key-schema {key} --schema {value}", lines)
-    assert (done.code, "Record 3: its value does not fit the schema: it is not JSON" in done.errors) == (1, True)
+    assert (done.code, "Record 3: its value does not match the schema: it is not JSON" in done.errors) == (1, True)
     printed = run(proxy, f"consume {topic} -e --decode -f json")
     assert [(each["key"], each["value"]) for each in rows(printed)] == [
         ('"ann"', '"123456789012345678.91"'),

@@ -61,10 +61,10 @@ def _is_true(value: str | None) -> bool:
 
 def sentences(found: DeadLetters) -> Iterator[str]:
     if found.obstacle is not None:
-        yield f"It sets records aside without dead letters, because {found.obstacle}."
+        yield f"It archives records without dead letters, because {found.obstacle}."
     elif found.refusal is not None:
         yield f"Its dead letter topic {found.topic} could not be checked: {found.refusal}"
     elif not found.has_leaders:
         yield f"Its dead letter topic {found.topic} has a partition without a leader, so dead letters may have to wait."
     else:
-        yield f"Records that it sets aside go to the dead letter topic {found.topic}."
+        yield f"Records that it archives go to the dead letter topic {found.topic}."

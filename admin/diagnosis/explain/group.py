@@ -242,7 +242,7 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
     if facts.reason is not None:
         yield f"Its coordinator says why: {facts.reason}."
     elif facts.left:
-        yield "The metrics of a Barnabas coordinator would show whether it left by itself or fell silent (--metrics)."
+        yield "The metrics of a Barnabas coordinator would show whether it left by itself or timed out (--metrics)."
     if facts.generations_seen > 2 and facts.seen_since_ms is not None:
         since = duration_text(max(0, facts.asked_ms - facts.seen_since_ms) // 1000)
         yield f"It has rebalanced {facts.generations_seen} times in the last {since}."
@@ -273,7 +273,9 @@ def _why(lag: Lag, facts: GroupFacts) -> str:
         return f"it has no leader (`{explain}`)"
     if facts.is_simple:
         return (
-            "a consumer reads it, because its position moves" if lag.has_moved else "nothing was committed for a second"
+            "a consumer reads it, because its position moves"
+            if lag.has_moved
+            else "nothing was committed for one second"
         )
     if lag.reader is None:
         return "no member reads it" if facts.members else "no consumer reads it, because the group has no members"

@@ -147,7 +147,7 @@ def _out_of_sync(replica: Replica, facts: PartitionFacts) -> str:
     text += ". "
     leader_end = next((each.log_end for each in facts.replicas if each.broker == facts.leader), None)
     if not replica.is_there:
-        text += f"Broker {replica.broker} is not there."
+        text += f"Broker {replica.broker} is offline."
     elif replica.log_end is None:
         text += (
             f"Broker {replica.broker} has no log for it: its directory is offline, its files are damaged, or it has "
@@ -160,7 +160,7 @@ def _out_of_sync(replica: Replica, facts: PartitionFacts) -> str:
     if replica.is_there and replica.last_fetch_ms is not None:
         silent_s = (facts.asked_ms - replica.last_fetch_ms) // 1000
         if silent_s >= 10:
-            text += f" It has not asked the leader for {duration_text(silent_s)}."
+            text += f" It has not fetched from the leader for {duration_text(silent_s)}."
     if not facts.has_history:
         text += " The metrics of a Barnabas leader would show since when (--metrics)."
     return text

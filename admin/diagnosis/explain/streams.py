@@ -62,7 +62,7 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
     unfit = f"the numbers of partitions do not fit its topology ({counts})"
     if missing := topology.missing(topology.internal):
         return (
-            f"its coordinator has not created {some(missing)}: the application lacks the right to create topics, "
+            f"its coordinator has not created {some(missing)}: the application lacks permission to create topics, "
             f"the cluster has too few brokers for their replicas, or {unfit}"
         )
     return unfit if topology.inputs else "its coordinator shows no topology; the log of the application has the cause"

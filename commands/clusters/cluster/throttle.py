@@ -117,7 +117,7 @@ def _unneeded_throttles(
 def why_left(broker: int) -> str:
     """Returns the message about a broker that keeps its throttle."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
-    return f"it is away, and keeps its throttle. Remove that once it is back: {unset}"
+    return f"it is offline, and keeps its throttle. Remove that once it is back: {unset}"
 
 
 def _lists(client: Client, topics: Collection[str]) -> dict[str, ThrottledReplicas]:

@@ -45,7 +45,7 @@ def test_addresses_hold(monkeypatch: pytest.MonkeyPatch, host: str) -> None:
         ("localhost", "one such as 10.0.0.7"),
         ("10.0.0.7,10.0.0.8", "one such as 10.0.0.7"),
         ("10.0.0.*", "one such as 10.0.0.7"),
-        ("", "an empty text is no address"),
+        ("", "an empty text is not an IP address"),
         ("::1", "compared as 0:0:0:0:0:0:0:1"),
         ("::ffff:10.0.0.7", "compared as 10.0.0.7"),
         ("10.0.0.0/8", "an ACL for each address"),

@@ -36,7 +36,7 @@ def test_a_name_with_the_signs_of_a_pattern_is_first_of_all_a_name() -> None:
     [
         ("ordrs", "There is no topic ordrs; did you mean orders?"),
         ("zzz", "There is no topic zzz"),
-        ("zzz*", "No topic fits zzz*"),
+        ("zzz*", "No topic matches zzz*"),
     ],
 )
 def test_a_name_that_nothing_has_is_told_with_the_one_that_may_have_been_meant(wanted: str, said: str) -> None:

@@ -52,7 +52,7 @@ def test_offsets_are_read_in_the_forms_that_tools_write(
         (b'a,0,"1,234,567"', "let the spreadsheet show numbers as plain digits"),
         (b'{"topic": "a", "partition": 0}', "object 1 has no topic, partition and offset"),
         (b'{"topic": "a", "partition": 0, "offset": "5"}', "object 1: partition and offset must be numbers"),
-        (b'{"topic": 5, "partition": 0, "offset": 5}', "object 1: topic and group must be texts"),
+        (b'{"topic": 5, "partition": 0, "offset": 5}', "object 1: topic and group must be strings"),
         (b'{"topic": "a",\n "partition": }', "line 1 has no JSON with topic, partition and offset"),
         (b"\x1f\x8b", "this is compressed with gzip, and not a file of offsets"),
     ],

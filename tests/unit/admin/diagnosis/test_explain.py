@@ -45,7 +45,7 @@ def test_a_replica_that_is_out_is_told_with_its_distance_and_since_when() -> Non
     replicas = [Replica(broker=each, is_in_sync=True, is_there=True, log_end=100) for each in (1, 2)]
     text = of_partition(replicas=[*replicas, out], has_history=True)
     assert "The replica on broker 3 is not in sync for 1m 30s. It is 60 records behind." in text
-    assert "It has not asked the leader for 1m 20s." in text
+    assert "It has not fetched from the leader for 1m 20s." in text
     assert "--metrics" not in text
     out.out_since_ms = None
     assert "--metrics" in of_partition(replicas=[*replicas, out])
@@ -124,7 +124,7 @@ def test_a_group_whose_consumers_choose_their_partitions_is_not_said_to_be_read_
     assert "with no members" in text
     assert "never rebalanced" in text and "is not known" not in text
     assert "t-0: 9 records; a consumer reads it" in text
-    assert "t-1: 8 records; nothing was committed for a second" in text
+    assert "t-1: 8 records; nothing was committed for one second" in text
     assert "nobody" not in text
 
 

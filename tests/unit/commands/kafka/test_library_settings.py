@@ -68,7 +68,7 @@ def test_each_number_is_the_nearest_that_means_the_same(kind: str, given: str, w
             "transactional.id=a",
             "transactional.id=a: records are written without transactions; leave it out",
         ),
-        ("consumer", "interceptor.classes=com.example.Mask", "no class of Java is loaded here"),
+        ("consumer", "interceptor.classes=com.example.Mask", "Java classes cannot be loaded"),
         ("consumer", "partition.assignment.strategy=com.example.Own", "must name one of RangeAssignor"),
         ("consumer", "auto.offset.reset=by_duration:PT1H", "`barnabas consume -o 2h`"),
         ("consumer", "group.id=", "group.id is empty"),

@@ -10,9 +10,9 @@ from commands.kafka.main import find_option_value, main
 @pytest.mark.parametrize(
     ("name", "said"),
     [
-        ("kafka-topic", "kafka-topic is no command; did you mean kafka-topics?"),
+        ("kafka-topic", "kafka-topic is not a command; did you mean kafka-topics?"),
         ("kafka-server-start", "`barnabas serve server.properties` starts a node"),
-        ("kafka-log-dirs", "kafka-log-dirs is not served yet here"),
+        ("kafka-log-dirs", "kafka-log-dirs is not supported yet"),
     ],
 )
 def test_an_unknown_command_is_told(capsys: pytest.CaptureFixture[str], name: str, said: str) -> None:

@@ -48,7 +48,7 @@ def test_a_value_may_be_left_out_where_it_may() -> None:
         ("--unheard-of", "unheard-of is not a recognized option"),
         ("--list --topic", "Option topic requires an argument"),
         ("--partitions many", "Cannot parse argument 'many' of option partitions"),
-        ("--formatter-config x", "--formatter-config is not served yet"),
+        ("--formatter-config x", "--formatter-config is not supported yet"),
         ("--zookeeper localhost:2181", "Use --bootstrap-server"),
         ("--help", "It is an example"),
         ("", "It is an example"),

@@ -51,7 +51,7 @@ def test_nobody_loses_records_unasked(data: Path, capsys: Output, monkeypatch: p
     damage(data)
     before = content(data)
     assert fsck("--repair", data) == UNUSABLE
-    assert "Give up the damaged records of orders-0? Without a terminal, agree by --yes" in capsys.readouterr().err
+    assert "Discard the damaged records of orders-0? Without a terminal, confirm with --yes" in capsys.readouterr().err
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     monkeypatch.setattr("sys.stderr.isatty", lambda: True, raising=False)
     monkeypatch.setattr("sys.stdin.readline", lambda: "n\n", raising=False)

@@ -44,7 +44,7 @@ def test_the_first_failure_is_told() -> None:
 def test_a_record_without_a_key_is_told_to_need_one_in_a_compacted_topic() -> None:
     tally = DeliveryReport()
     tally.count(KafkaError(KafkaError.INVALID_RECORD, "invalid"), Message(0, None))
-    assert tally.cause == "invalid; it has no key, and a compacted topic wants one"
+    assert tally.cause == "invalid; it has no key, and a compacted topic requires one"
 
 
 def test_a_record_that_ran_out_of_time_leads_to_the_doctor() -> None:

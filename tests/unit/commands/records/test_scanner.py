@@ -44,12 +44,12 @@ def test_a_format_says_what_is_a_record(template: str, data: bytes, drafts: list
     ("template", "data", "why"),
     [
         (r"%k %v\n", b"a 1\nb\nc 3\n", "^Record 2: 'b' has no ' '$"),
-        (r"%p %v\n", b"x 1\n", "^Record 1: 'x' is no number$"),
+        (r"%p %v\n", b"x 1\n", "^Record 1: 'x' is not a number$"),
         (r"%v{hex}\n", b"0g\n", "'0g' is no hex"),
         (r"%v{base64}\n", b"!\n", "'!' is no base64"),
         (r"%V %v\n", b"1 ab\n", r"'b' is where '\\n' should be"),
-        (r"%h %v\n", b"a v\n", "'a' is no header"),
-        (r"%V %v\n", b"-2 ", "-2 is no size"),
+        (r"%h %v\n", b"a v\n", "'a' is not a header"),
+        (r"%V %v\n", b"-2 ", "-2 is not a valid length"),
     ],
 )
 def test_what_has_another_format_is_told_with_its_place(template: str, data: bytes, why: str) -> None:
@@ -59,7 +59,7 @@ def test_what_has_another_format_is_told_with_its_place(template: str, data: byt
 
 @pytest.mark.parametrize("data", [b"\0\0", b"\0\0\0\3ab"])
 def test_an_input_that_was_cut_off_is_told(data: bytes) -> None:
-    with pytest.raises(TruncatedInputError, match=r"^The input ends inside of record 1$"):
+    with pytest.raises(TruncatedInputError, match=r"^The input ends in the middle of record 1$"):
         read("%V{big32}%v", data)
 
 
@@ -74,10 +74,10 @@ def test_a_format_must_tell_where_fields_end(template: str) -> None:
     [
         (b'{"key": "a", "vlaue": "b"}', "Record 2: .*vlaue"),
         (b'{"key": "a"}', "missing required field `value`"),
-        (b'{"value": 5}', "its value is no text"),
+        (b'{"value": 5}', "its value is not a string"),
         (b'{"value": {"base64": "!"}}', "base64"),
-        (b"hello", "is no record"),
-        (b'{"value": "\xff"}', "is no record"),
+        (b"hello", "is not a record"),
+        (b'{"value": "\xff"}', "is not a record"),
     ],
 )
 def test_json_that_is_no_record_is_told(line: bytes, why: str) -> None:

@@ -48,7 +48,7 @@ def test_a_group_does_not_subscribe_to_kafkas_own_topics(topics: list[str], pass
     ("topics", "partitions", "why"),
     [
         (["order"], None, "There is no topic order; did you mean orders"),
-        (["x*"], None, r"No topic fits x\*"),
+        (["x*"], None, r"No topic matches x\*"),
         (["orders"], {0, 5}, "There is no partition 5"),
     ],
 )
@@ -60,5 +60,5 @@ def test_what_is_not_there_is_told(topics: list[str], partitions: set[int] | Non
 
 
 def test_what_is_no_pattern_is_told() -> None:
-    with pytest.raises(ClientError, match="is no pattern"):
+    with pytest.raises(ClientError, match="is not a valid pattern"):
         Selection(["("], None, is_regex=True)

@@ -19,7 +19,7 @@ def test_nobody_is_asked_who_has_agreed_already(capsys: pytest.CaptureFixture[st
 
 
 def test_where_nobody_can_be_asked_nothing_is_done() -> None:
-    with pytest.raises(NotConfirmedError, match="agree by --yes"):
+    with pytest.raises(NotConfirmedError, match="confirm with --yes"):
         confirm("Delete it?", is_agreed=False)
 
 

@@ -68,7 +68,7 @@ def test_a_folder_with_another_name_is_left_alone() -> None:
             f"{DATA}/plain-0.before-the-upgrade",
             "it has segments, but not the name of a partition; it is left alone",
         ),
-        (FindingKind.NOTE, DATA, "Apache Kafka does not start with folders that are no partitions: some-thing"),
+        (FindingKind.NOTE, DATA, "Apache Kafka does not start with folders that are not partitions: some-thing"),
     ]
 
 
