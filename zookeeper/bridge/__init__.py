@@ -1,10 +1,10 @@
-"""Keeps the nodes that Apache Kafka had in ZooKeeper true to a cluster that needs none, and does what tools want there.
+"""Mirrors a KRaft cluster into the znodes that Apache Kafka kept, and executes the requests that old tools write there.
 
-    cluster ─ reading.py ──→ Snapshot ─┐ brokers.py    ┌─→ changes ─ session.py ─→ ZooKeeper
-                                       ├─ topics.py ───┤
-    ZooKeeper ─ watching.py ─→ Tree ───┘ configs.py    └─→ wishes ── admin_requests.py →  cluster
-                                         elections.py, all of them pure
+    cluster ─ cluster_reader.py ─→ Snapshot ─┐ brokers.py    ┌─→ changes ── session.py ────────→ ZooKeeper
+                                             ├─ topics.py ───┤
+    ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ admin_requests.py ─→ cluster
+                                               elections.py, all of them pure
 
-Everything that a bridge knows stands in the cluster or in ZooKeeper, so it can end at any moment, and another one goes
-on. What tells a tool's change from an old copy is `SEEN`, a second copy of what the bridge has taken note of.
+All of a bridge's state is in the cluster or in ZooKeeper, so it can stop at any moment and another one continues.
+`SEEN` holds a copy of the data that the bridge has processed, which distinguishes a tool's change from stale data.
 """

@@ -1,4 +1,4 @@
-"""Has the cluster do what tools have asked for by way of ZooKeeper."""
+"""Executes the admin requests that tools have made through ZooKeeper."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ _PASSWORDS: Final = (
 
 
 class InvalidRequestError(ClientError):
-    """No cluster could do it. The text says why."""
+    """No cluster could execute the request. The message says why."""
 
 
 def execute(request: Operation, client: Client) -> list[str]:
-    """Does what a tool wants. Returns what of it was refused, for people to read; raises ClientError where all was."""
+    """Executes a request. Returns descriptions of its rejected parts; raises ClientError if it failed as a whole."""
     match request:
         case CreateTopic():
             if not request.assignment:
@@ -38,7 +38,8 @@ def execute(request: Operation, client: Client) -> list[str]:
             try:
                 create_topic(client, NewTopic(request.name, assignment=request.assignment, configs=request.config))
             except RefusedError as error:
-                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:  # Then it was made before the bridge could say so.
+                # Then it was created before the bridge could record that.
+                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
                     raise
         case AddPartitions():
             add_partitions(client, {request.name: request.total}, request.assignment)
@@ -91,7 +92,7 @@ def _alter_quotas(request: Alter, client: Client) -> list[str]:
 
 
 def describe_request(request: Operation) -> str:
-    """Returns what is wanted, for people to read."""
+    """Returns a readable description of a request."""
     match request:
         case CreateTopic():
             return f"create topic {request.name} (partitions: {len(request.assignment)})"

@@ -1,7 +1,7 @@
-"""The bridge at work: it looks at both sides, has each learn from the other, and looks again.
+"""The bridge's main loop: it polls the cluster and ZooKeeper, and synchronizes them.
 
-A look at the cluster comes every second, or less often where it takes long; whatever changes in ZooKeeper brings it at
-once. Only what has changed since the last look that ended well is looked at closely.
+The cluster is polled every second, less often if that is slow, and at once after a change in ZooKeeper. Only changes
+since the last successful poll are compared.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 PAUSE_S: Final = 1.0
 SHARE_OF_TIME: Final = 10
-"""Brokers are asked for at most one part in so many of the time."""
+"""Polling takes at most one part in this many of the time."""
 
 
 class Bridge:
@@ -44,7 +44,7 @@ class Bridge:
         say: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`protocol` is the one by which `client` reaches the brokers. `wake` is set when ZooKeeper has news."""
+        """`protocol` is the security protocol of `client`. `wake` is set when ZooKeeper changes."""
         self._session = session
         self._client = client
         self._wake = wake
@@ -55,13 +55,13 @@ class Bridge:
         self._reader = ClusterReader(client)
         self._cluster_id: str | None = None
         self._last: Snapshot | None = None
-        """The cluster as ZooKeeper has it by now; None if everything has to be compared."""
+        """The cluster as last mirrored; None if everything must be compared."""
         self._said = ""
         self._seen_s = clock()
         self._took_s = 0.0
 
     def run(self, stop: Event) -> None:
-        """Works until `stop` is set and the bridge woken. Raises BridgeError where there can be no bridge."""
+        """Runs until `stop` is set and the bridge is woken. Raises BridgeError if no bridge can run here."""
         while True:
             self._wake.clear()
             if stop.is_set():
@@ -69,8 +69,7 @@ class Bridge:
             self._wake.wait(self.step())
 
     def step(self) -> float:
-        """Looks once, whatever is there to be looked at, and returns how long to wait for news, in seconds. Raises
-        BridgeError."""
+        """Runs one iteration, and returns the seconds to wait for changes. Raises BridgeError."""
         try:
             if self.sync():
                 return max(PAUSE_S, self._took_s * SHARE_OF_TIME)
@@ -87,7 +86,7 @@ class Bridge:
         return PAUSE_S / SHARE_OF_TIME
 
     def sync(self) -> bool:
-        """Brings both sides together, and returns whether there was nothing to ask of the cluster."""
+        """Synchronizes both sides, and returns whether there were no requests for the cluster."""
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""
         if not self._session.is_active:
@@ -115,9 +114,9 @@ class Bridge:
         return not requests
 
     def _mirror(self, cluster: Snapshot, last: Snapshot | None, changed: ChangedZnodes) -> Sequence[AdminRequest]:
-        """Has ZooKeeper show the cluster as it is, and returns what tools want."""
+        """Mirrors the cluster into ZooKeeper, and returns the tools' requests."""
         tree = self._watcher.tree
-        if last is None:  # What was news at a look that ended badly is none any more.
+        if last is None:  # The changes that a failed poll saw are not reported again.
             topics = self._watcher.topics() | {*cluster.topics}
             configs = self._watcher.configs() | {*cluster.configs}
         else:
@@ -135,7 +134,7 @@ class Bridge:
         return [admin_request for plan in plans for admin_request in plan.requests]
 
     def _execute(self, admin_request: AdminRequest) -> bool:
-        """Returns whether it is done or refused; if not, it has to be tried again."""
+        """Returns whether the request was executed or rejected; otherwise it must be retried."""
         what = describe_request(admin_request.request)
         try:
             refused = execute(admin_request.request, self._client)
@@ -162,7 +161,7 @@ class Bridge:
         return True
 
     def _without_cluster(self) -> None:
-        """Takes the brokers out of ZooKeeper once they have been away for as long as a session of theirs would last."""
+        """Removes the brokers from ZooKeeper once they have been unreachable for the length of a session."""
         if self._clock() - self._seen_s < SESSION_S or not self._session.is_active or self._cluster_id is None:
             return
         nobody = Snapshot(self._cluster_id, {}, None, {})
@@ -173,7 +172,7 @@ class Bridge:
             return
 
     def _report(self, text: str, *, is_news: bool = True) -> None:
-        """Says how things are, once as long as they stay so."""
+        """Reports a status, but not twice in a row."""
         if is_news and text != self._said:
             self._said = text
             self._say(text)

@@ -1,4 +1,4 @@
-"""What the cluster has once, and who is there.
+"""The znodes of the cluster id, the live brokers and the controller.
 
     /cluster/id         {"version":"1","id":"..."}
     /brokers/ids/1      {"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"endpoints":["PLAINTEXT://host:9092"],
@@ -6,9 +6,9 @@
     /controller         {"version":1,"brokerid":1,"timestamp":"..."}
     /controller_epoch   how many bridges have worked here so far
 
-Brokers and the controller go with the bridge's session, as with a broker's of old: no tool takes a list for true that
-nobody keeps. The controller is the one of the quorum where it is a broker as well, and else some broker that is there,
-which stays the same as long as it can.
+The znodes of brokers and controller are ephemeral, as Kafka's were, so no tool trusts a list that is no longer
+maintained. The controller is the quorum leader if that is also a broker, and otherwise a live broker, which is kept as
+long as possible.
 """
 
 from __future__ import annotations
@@ -47,11 +47,12 @@ FOLDERS: Final = (
     "/latest_producer_id_block",
     "/log_dir_event_notification",
 )
-"""Kafka's tools want them to be there, and so does the bridge."""
+"""Kafka's tools and the bridge expect these znodes to exist."""
 
 
 def why_not_here(cluster_id: str, tree: Tree, session: int) -> str | None:
-    """Returns the reason for which nothing may be written here. `tree` has at least what is read below."""
+    """Returns the reason why the bridge must not write here, if any. `tree` must contain the znodes that are read
+    below."""
     found = content(node.data).get("id") if (node := tree.get(CLUSTER_ID)) else None
     if found is not None and found != cluster_id:
         return f"it belongs to another cluster: {found}, and the brokers are of {cluster_id}"
@@ -71,7 +72,7 @@ def _is_foreign(tree: Tree, path: str, session: int) -> bool:
 
 
 def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> Iterator[Change]:
-    """`protocol` is the one by which the bridge reaches the brokers. Tools are told the same addresses."""
+    """`protocol` is the bridge's security protocol. Tools get the same addresses as the bridge."""
     yield from write_if_changed(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
     for name in [*tree.children(BROKERS)]:
         if not name.isdecimal() or int(name) not in cluster.brokers:
@@ -86,7 +87,7 @@ def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> I
 
 
 def _controller(cluster: Snapshot, tree: Tree) -> int | None:
-    """Returns the broker that tools are told."""
+    """Returns the broker that tools see as the controller."""
     if cluster.controller in cluster.brokers:
         return cluster.controller
     node = tree.get(CONTROLLER)
@@ -96,7 +97,7 @@ def _controller(cluster: Snapshot, tree: Tree) -> int | None:
 
 def _registration(broker: Node, protocol: str) -> dict[str, Any]:
     host, port = broker.address
-    is_open = protocol == PLAINTEXT  # Only then tools take host and port.
+    is_open = protocol == PLAINTEXT  # Tools use host and port only with plaintext.
     return {
         "listener_security_protocol_map": {protocol: protocol},
         "endpoints": [f"{protocol}://{broker.address}"],
@@ -109,7 +110,7 @@ def _registration(broker: Node, protocol: str) -> dict[str, Any]:
 
 
 def _stamped(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Iterator[Change]:
-    """Yields the change of a node that also tells since when it is as it is."""
+    """Yields the change of a znode that includes the time of its last change."""
     node = tree.get(path)
     if node is None or {**content(node.data), "timestamp": None} != {**value, "timestamp": None}:
         data = write_object({**value, "timestamp": str(now_ms)})

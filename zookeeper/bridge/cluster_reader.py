@@ -1,7 +1,7 @@
-"""The cluster at this moment, as its brokers tell it.
+"""Reads a snapshot of the cluster from its brokers.
 
-They tell all settings of a topic or broker each time, which is much. So a look asks for those of what is new or has
-just been altered, and of some of the others in turn.
+DescribeConfigs returns all settings of a topic or broker, which is a lot. So each poll reads only those of new or just
+altered resources, plus some others in rotation.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from zookeeper.migration.znodes.content import DEFAULT
 from zookeeper.migration.znodes.quotas import path_of, quota_texts
 
 TOPICS_PER_POLL: Final = 200
-"""Topics whose settings are read again at one look."""
+"""The number of topics whose settings one poll refreshes."""
 TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
-"""So often settings are read after they were altered: the first broker that is asked may not know yet."""
+"""How many polls reread altered settings, since the first broker may not have the change yet."""
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2
 OF_ALL_BROKERS: Final = 3
-"""Where a value comes from, in DescribeConfigs."""
+"""The config source of cluster-wide broker defaults in DescribeConfigs."""
 
 
 class ClusterReader:
@@ -40,18 +40,18 @@ class ClusterReader:
         self._configs: dict[str, Config] = {}
         self._altered: dict[str, int] = {}
         self.recent: set[str] = set()
-        """The nodes whose settings were altered just before the last looks."""
+        """The znodes whose settings were altered just before the last polls."""
         self._turn: list[str] = []
         self._brokers_turn: list[str] = []
 
     def altered(self, path: str) -> None:
-        """Has the settings that stand in this node read at the next looks. What was known of them is out of date."""
+        """Marks this znode's settings as stale, so that the next polls reread them."""
         self._configs.pop(path, None)
         self._altered[path] = POLLS_AFTER_CHANGE
 
     def poll(self) -> Snapshot:
         """Raises ClientError."""
-        # What is over here has its replicas in the topics, which are asked for later.
+        # Read before the topics, so that a finished reassignment has its final replicas there.
         under_way = reassignments(self._client)
         quorum, _ = describe_quorum(self._client, of_controllers=False)
         view, topics = everything(self._client)
@@ -89,7 +89,7 @@ class ClusterReader:
             self._read(TOPIC, names[start : start + TOPICS_A_REQUEST], TOPIC_CONFIGS, OF_TOPIC)
 
     def _read_brokers(self, names: Sequence[str], altered: Iterable[str]) -> None:
-        """A broker alone knows its own settings."""
+        """Only a broker itself can report its settings."""
         if not self._brokers_turn:
             self._brokers_turn = [*names]
         due = {
@@ -105,7 +105,7 @@ class ClusterReader:
         try:
             self._read(BROKER, [name], BROKER_CONFIGS, OF_ALL_BROKERS if name == DEFAULT else OF_BROKER)
         except UnreachableError:
-            return  # It is on its way out, and not worth waiting for.
+            return  # It is shutting down, and not worth waiting for.
 
     def _read(self, type_: int, names: Sequence[str], folder: str, source: int) -> None:
         resources = [Resource(type_, "" if name == DEFAULT else name) for name in names]
@@ -113,10 +113,10 @@ class ClusterReader:
             found = describe_configs(self._client, resources)
         except RefusedError as error:
             if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                return  # One was deleted just now. The others come at the next look.
+                return  # One was just deleted. The next poll reads the others.
             raise
         for resource, entries in found.items():
-            # A password is not told, and stands in ZooKeeper in another form anyway.
+            # Passwords are not reported, and ZooKeeper stores them in another form anyway.
             self._configs[f"{folder}/{resource.name or DEFAULT}"] = {
                 entry.name: entry.value
                 for entry in entries

@@ -1,11 +1,11 @@
 """Settings of topics and brokers, and quotas: {"version":1,"config":{"retention.ms":"1000"}}.
 
     /config/topics/NAME, /config/brokers/ID, /config/users/NAME, /config/users/NAME/clients/NAME, /config/clients/NAME,
-    /config/ips/ADDRESS, with <default> for all that have nothing of their own
+    /config/ips/ADDRESS, with <default> for the defaults
 
-A tool reads such a node, changes a setting, and writes all of it. What it changed shows beside the copy of what the
-bridge has taken note of: this goes to the cluster, setting by setting, and wins over what the cluster has for the same
-one. All others are as the cluster has them.
+A tool reads such a znode, changes a setting, and writes it back whole. The bridge compares it with its copy under SEEN
+and sends the changed settings to the cluster, where they override the current values. For all other settings the
+cluster wins.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ from zookeeper.migration.znodes.configs import write_config
 from zookeeper.migration.znodes.content import from_path
 
 CHANGES: Final = "/config/changes"
-"""Tools leave a note here of what they have changed."""
+"""Tools write a change notification here."""
 _NAME: Final = r"(?!\.\.?(?:/|$))[^/\0-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff]+"
-"""What ZooKeeper takes."""
+"""The names that ZooKeeper accepts."""
 _PATH: Final = re.compile(rf"(?:topics|brokers|clients|ips)/{_NAME}|users/{_NAME}(?:/clients/{_NAME})?")
 _KINDS: Final = {"users": USER, "clients": CLIENT_ID, "ips": IP}
 QUOTA_TYPES: Final = frozenset(_KINDS)
 
 
 def seen(path: str) -> str:
-    """Returns where the copy of a node is."""
+    """Returns the path of a znode's copy."""
     return f"{SEEN}/{quote(path[1:], safe='')}"
 
 
@@ -60,16 +60,16 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
     for path in sorted(paths):
         type_, _, name = path.removeprefix("/config/").partition("/")
         if type_ == "topics" and name not in cluster.topics:
-            continue  # It goes with the topic, or is there before it.
+            continue  # It is deleted with the topic, or was written before it.
         if type_ == "brokers" and name.isdecimal() and int(name) not in cluster.brokers:
-            continue  # A broker alone knows its settings, and can change them. They wait until it is back.
+            continue  # Only a broker itself can report and change its settings, so they wait until it is back.
         there, noted = read_config(tree, path), read_config(tree, seen(path))
         known = cluster.configs.get(path)
         if known is None and type_ in QUOTA_TYPES and cluster.knows_quotas:
             known = {}
         request = _altered(path, there, noted, known) if path in tree else None
         if request is not None:
-            # Once refused it is taken note of all the same, and gives way to what the cluster has.
+            # A rejected change is also recorded as seen, and is then overwritten by the cluster's value.
             note = _noted(tree, path, there)
             plan.requests.append(AdminRequest(request, if_done=note, if_refused=note))
             continue
@@ -84,7 +84,7 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
 
 
 def _altered(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
-    """Returns what a tool has changed and the cluster does not have yet."""
+    """Returns a tool's changes that the cluster does not have yet."""
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]
     if known is not None:
@@ -94,17 +94,18 @@ def _altered(path: str, there: Config, noted: Config, known: Config | None) -> A
 
 
 def _noted(tree: Tree, path: str, config: Config) -> list[Change]:
-    """Returns the changes to the copy. There is none of a node without settings, as most topics have."""
+    """Returns the changes to the copy. A znode without settings, like those of most topics, has no copy."""
     return [
         *(write_if_changed(tree, seen(path), write_config(config)) if config else remove_recursively(tree, seen(path)))
     ]
 
 
 def noted_path(data: bytes) -> str | None:
-    """Returns the node that a note in /config/changes is about; None if it makes no sense.
+    """Returns the path that a notification in /config/changes refers to; None if it is invalid.
 
     Kafka's tools write {"version":2,"entity_path":"topics/a"}, older ones {"version":1,"entity_type":"topics",
-    "entity_name":"a"}, and CMAK the name of a topic."""
+    "entity_name":"a"}, and CMAK the name of a topic.
+    """
     try:
         note = json.loads(data)
     except (ValueError, RecursionError):
@@ -118,7 +119,7 @@ def noted_path(data: bytes) -> str | None:
 
 
 def quota_entity(path: str) -> dict[str, str | None]:
-    """Returns whose quotas stand in a node: names by type, None for the default."""
+    """Returns the quota entity of a znode: names by type, None for the default."""
     type_, name, *rest = path.removeprefix("/config/").split("/")
     names = {_KINDS[type_]: name} if not rest else {_KINDS[type_]: name, CLIENT_ID: rest[-1]}
     return {kind: from_path(each) for kind, each in names.items()}

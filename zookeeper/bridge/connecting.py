@@ -1,4 +1,4 @@
-"""The way to ZooKeeper, which may want to know who comes."""
+"""Connects the bridge to ZooKeeper, with authentication if required."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ from zookeeper.bridge.errors import NO_RIGHTS, BridgeError
 from zookeeper.migration.kazoo_client import CONNECT_S, Login, new_client
 
 SESSION_S: Final = 18.0
-"""So long without a sign of life, tools see no brokers. It is Kafka's default for brokers."""
+"""After this long without a heartbeat, tools see no brokers. It is Kafka's default for brokers."""
 
 
 def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) -> KazooClient:  # noqa: B008
-    """Returns a client. `address` is HOST:PORT,HOST:PORT/CHROOT; what is missing of the chroot is made. Raises
-    BridgeError."""
+    """Returns a client. `address` is HOST:PORT,HOST:PORT/CHROOT; a missing chroot is created. Raises BridgeError."""
     hosts, _, chroot = address.partition("/")
     chroot = chroot.strip("/")
     if chroot:

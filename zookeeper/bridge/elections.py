@@ -1,10 +1,10 @@
-"""Reassignments and elections that tools ask for.
+"""Reassignments and elections that tools request.
 
     /admin/reassign_partitions            {"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2]}]}
     /admin/preferred_replica_election     {"version":1,"partitions":[{"topic":"a","partition":0}]}
 
-A partition stays in the first node until its reassignment is over, done or cancelled; then the node goes, which tells
-the tool so. A copy of the node has what the cluster was asked for, so what somebody cancelled is not asked for again.
+A partition stays in the first znode until its reassignment is completed or cancelled; the tool sees that when the znode
+disappears. A copy records the reassignments that were submitted, so a cancelled one is not submitted again.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def plan_reassignments(cluster: Snapshot, tree: Tree) -> Plan:
             left[partition] = replicas
     if new:
         note = [*write_if_changed(tree, copy, _write_object(left))]
-        # What is refused is not under way at the next look, and goes then.
+        # A rejected reassignment is not in progress at the next poll, and is removed then.
         plan.requests.append(AdminRequest(Reassign(new), if_done=note, if_refused=note))
     elif not left:
         plan.changes += (*remove_recursively(tree, REASSIGNMENTS), *remove_recursively(tree, copy))

@@ -1,4 +1,4 @@
-"""What can be wrong with a bridge."""
+"""The bridge's exceptions."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ NO_RIGHTS: Final = "ZooKeeper refuses this user: name another one with --jaas or
 
 
 class BridgeError(Exception):
-    """There can be no bridge, as things stand. The text says why, and what to do."""
+    """The bridge cannot run. The message gives the cause and the remedy."""
 
 
 class DisconnectedError(Exception):
-    """ZooKeeper does not answer, or has ended the session. The bridge goes on once it is back."""
+    """ZooKeeper does not respond, or has expired the session. The bridge resumes when it is back."""
 
 
 class VersionConflictError(Exception):
-    """A node was no longer as it was read, so nothing of the portion was changed."""
+    """A znode changed after it was read, so the whole transaction was rejected."""

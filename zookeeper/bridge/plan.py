@@ -1,7 +1,7 @@
-"""What there is to do: changes to the nodes in ZooKeeper, and what tools want of the cluster by way of them.
+"""The plan of one poll: changes to znodes, and the admin requests that tools have made through them.
 
-`topics.py`, `configs.py`, `elections.py` and `brokers.py` find it out, as pure functions of the cluster and the nodes
-as they are. Where both sides have changed, they say which one counts.
+`topics.py`, `configs.py`, `elections.py` and `brokers.py` compute it as pure functions of the cluster and the znodes.
+They also decide which side wins if both have changed.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ class Snapshot(NamedTuple):
     topics: Mapping[str, Topic]
     reassignments: Mapping[TopicPartition, Reassignment] = {}
     configs: Mapping[str, Config] = {}
-    """What is set, by the path of the node that has it in ZooKeeper. What is not known is missing."""
+    """The dynamic settings, by the path of their znode. Unknown ones are absent."""
     knows_quotas: bool = False
-    """Whether `configs` has all quotas that there are."""
+    """Whether `configs` includes all quotas."""
 
 
 class CreateTopic(NamedTuple):
     name: str
     assignment: Sequence[Sequence[int]]
-    """The replicas of each partition; none where the node makes no sense."""
+    """The replicas of each partition; empty if the znode is invalid."""
     config: Config
 
 
@@ -45,7 +45,7 @@ class AddPartitions(NamedTuple):
     name: str
     total: int
     assignment: Sequence[Sequence[int]]
-    """The replicas of those that are new."""
+    """The replicas of the new partitions."""
 
 
 class DeleteTopic(NamedTuple):
@@ -62,7 +62,7 @@ class Elect(NamedTuple):
 
 
 class Alter(NamedTuple):
-    """Settings of whatever has its own in the node `path`."""
+    """Changes the settings of the entity whose znode is `path`."""
 
     path: str
     changes: Config
@@ -73,7 +73,7 @@ Operation = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
 
 
 class AdminRequest(NamedTuple):
-    """What a tool wants of the cluster, and the changes to the nodes that tell the tool what came of it."""
+    """A tool's request to the cluster, with the znode changes that report each outcome to the tool."""
 
     request: Operation
     if_done: Sequence[Change] = ()

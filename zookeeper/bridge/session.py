@@ -1,7 +1,7 @@
-"""The bridge in ZooKeeper: one works at a time, and none writes that another one has taken over from.
+"""The bridge's ZooKeeper session: elects one active bridge, and fences the writes of earlier ones.
 
-Who makes ACTIVE works; the others wait until it goes, with its session. The one that works counts /controller_epoch up,
-and shows that count with all that it writes: what an earlier one still sends comes to nothing. Controllers of Kafka did
+The bridge that creates ACTIVE runs; the others wait until that ephemeral znode disappears. The active bridge increments
+/controller_epoch and makes every write conditional on it, so late writes of a predecessor fail. Kafka's controllers did
 the same.
 """
 
@@ -38,7 +38,7 @@ TRANSACTIONS_AT_ONCE: Final = 20
 
 class Session:
     def __init__(self, client: KazooClient, wake: Callable[[], None]) -> None:
-        """`wake` is called from another thread when a node has changed that somebody watches."""
+        """`wake` is called from another thread when a watched znode changes."""
         self._client = client
         self._wake = wake
         self._changed: set[str] = set()
@@ -48,12 +48,12 @@ class Session:
         self._epoch_version = 0
         self.epoch = 0
         self.has_watches = False
-        """Whether all changes were told since this was set. Watches end with the connection."""
+        """Whether every change has been reported since this was set. Watches end with the connection."""
         client.add_listener(self._state_changed)
 
     @property
     def id(self) -> int:
-        """Raises Away while there is no connection."""
+        """Raises DisconnectedError while there is no connection."""
         found = self._client.client_id
         if found is None:
             raise DisconnectedError
@@ -64,14 +64,14 @@ class Session:
         return self._is_active
 
     def close(self) -> None:
-        """Ends the session, and with it what tells tools of brokers."""
+        """Ends the session, which removes the brokers' ephemeral znodes."""
         self._client.stop()
         self._client.close()
 
-    # ---- who works
+    # ---- election
 
     def take_over(self, cluster_id: str) -> bool:
-        """Returns whether this is the bridge that works now. Raises BridgeError where none may."""
+        """Returns whether this bridge is now the active one. Raises BridgeError if none may run here."""
         with _translate_errors():
             tree = self._read_ownership()
             if BRIDGE not in tree:
@@ -98,19 +98,19 @@ class Session:
             return True
 
     def _read_ownership(self) -> Tree:
-        """Returns what tells whose nodes these are. That a bridge keeps them is read last: if none did by then, whoever
-        stands there before is no bridge's."""
+        """Reads the znodes that show the tree's owner. The bridge's marker is read last: if it is absent then, the
+        znodes read before it are not a bridge's."""
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}
         return Tree({**topics, **dict(self.get([CLUSTER_ID, CONTROLLER, *ids, BRIDGE]))})
 
     def check(self, cluster_id: str, tree: Tree) -> None:
-        """Raises BridgeError if nodes have come meanwhile that are of others."""
+        """Raises BridgeError if foreign znodes have appeared."""
         try:
             self._check(cluster_id, tree)
         except BridgeError:
             if not self._is_active:
-                raise DisconnectedError from None  # They are of this bridge, and of a session that has ended.
+                raise DisconnectedError from None  # They belong to an expired session of this bridge.
             raise
 
     def _check(self, cluster_id: str, tree: Tree) -> None:
@@ -134,14 +134,13 @@ class Session:
     # ---- reading
 
     def get(self, paths: Iterable[str], *, watch: bool = False) -> Iterator[tuple[str, Node]]:
-        """Yields the nodes that there are. With `watch`, the next change of each shows in `changed`."""
+        """Yields the znodes that exist. With `watch`, the next change of each appears in `changed`."""
         told = self._node_changed if watch else None
         for path, (data, stat) in self._ask(paths, lambda path: self._client.get_async(path, watch=told)):
             yield path, Node(data or b"", stat.version, stat.ephemeralOwner or 0)
 
     def names(self, paths: Iterable[str], *, watch: bool = False) -> Iterator[tuple[str, list[str]]]:
-        """Yields the names of the children of each node that there is. With `watch`, the bridge wakes when there are
-        others."""
+        """Yields the child names of each existing znode. With `watch`, the bridge wakes when they change."""
         told = self._children_changed if watch else None
         yield from self._ask(paths, lambda path: self._client.get_children_async(path, watch=told))
 
@@ -152,20 +151,21 @@ class Session:
 
     def _ask(self, paths: Iterable[str], begin: Callable[[str], Any]) -> Iterator[tuple[str, Any]]:
         if self._client.client_id is None:
-            raise DisconnectedError  # Questions would wait for a connection.
+            raise DisconnectedError  # Requests would block until a reconnect.
         with _translate_errors():
             yield from ask(paths, begin)
 
     # ---- writing
 
     def apply(self, changes: Sequence[Change], tree: Tree) -> None:
-        """Makes changes, in the given order and in portions, and shows them in `tree`.
+        """Applies changes in order, in several transactions, and updates `tree`.
 
-        Raises Overtaken where a node is not as it was. Portions that come after that one may have been made."""
+        Raises VersionConflictError if a znode has changed. Later transactions may still have been applied.
+        """
         under_way: deque[tuple[list[Change], Any]] = deque()
         parts = portions(changes)
         while True:
-            # ZooKeeper syncs its disk for each of them, and for all that have come meanwhile at once.
+            # ZooKeeper syncs its disk for each transaction, but only once for all that are queued.
             for part in islice(parts, TRANSACTIONS_AT_ONCE - len(under_way)):
                 under_way.append((part, self._begin(part)))
             if not under_way:
@@ -175,7 +175,7 @@ class Session:
                 with _translate_errors():
                     results = response.get(timeout=ANSWER_S)
             except DisconnectedError:
-                self.has_watches = False  # It may have been made nevertheless.
+                self.has_watches = False  # It may have been applied anyway.
                 raise
             self._check_results(part, results)
             for change in part:
@@ -199,7 +199,7 @@ class Session:
             self._is_active = False
         raise VersionConflictError(", ".join(_refused(part, results)))
 
-    # ---- what kazoo's thread tells
+    # ---- callbacks from kazoo's thread
 
     def _state_changed(self, state: str) -> None:
         if state != KazooState.CONNECTED:
@@ -227,7 +227,7 @@ def _refused(part: Sequence[Change], results: Sequence[object]) -> Iterator[str]
 
 
 class _translate_errors:
-    """Turns what kazoo raises into what it means for the bridge."""
+    """Translates kazoo's exceptions into the bridge's."""
 
     def __enter__(self) -> None:
         return None

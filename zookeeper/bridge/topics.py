@@ -5,13 +5,13 @@
     /brokers/topics/NAME/partitions/0/state    {"controller_epoch":5,"leader":1,"version":1,"leader_epoch":3,"isr":[1]}
     /admin/delete_topics/NAME                  the topic is to be deleted
 
-The cluster's word counts, but for these, which are a tool's wishes:
+The cluster wins, except in these cases, which are a tool's requests:
 
 - A topic that the cluster does not have, without an id and without states: it is to be created.
 - More partitions than the cluster has, of the same topic: they are to be added.
 - A mark for deletion, of the same topic.
 
-"The same" is told by the topic's id. So whatever was done for one topic is not done again to another of its name.
+Topics are compared by id, so a request for one topic is never applied to a later one with the same name.
 """
 
 from __future__ import annotations
@@ -43,11 +43,11 @@ def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int)
         mark = [*remove_recursively(tree, f"{DELETED_TOPICS}/{name}")]
         if mark:
             if topic is not None and node is not None and _is_of(topic, node):
-                # The node has the topic's id by the time when that is deleted.
+                # Ensures that the znode has the topic's id before the topic is deleted.
                 plan.changes += _mirror_topic(topic, cluster, tree, epoch)
                 plan.requests.append(AdminRequest(DeleteTopic(name, topic.id), if_refused=mark))
                 continue
-            # It is deleted, or was never there. The mark goes last: it is what tells a tool that all is done.
+            # It is deleted, or never existed. The marker is removed last, because tools take that as completion.
             plan.changes += _remove_topic(tree, name) if topic is None else _mirror_topic(topic, cluster, tree, epoch)
             plan.changes += mark
         elif topic is not None:
@@ -66,7 +66,7 @@ def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int)
 
 
 def replicas_in(node: Node) -> list[list[int]]:
-    """Returns the replicas that a node gives to each partition, in order; none where it makes no sense."""
+    """Returns the replicas of each partition in a znode, in order; empty if it is invalid."""
     partitions = content(node.data).get("partitions")
     if not isinstance(partitions, dict):
         return []
@@ -83,7 +83,7 @@ def _id_in(node: Node) -> object:
 
 
 def _is_of(topic: Topic, node: Node) -> bool:
-    """Tools of Kafka 2.7 and older write no id, so a node without one is of whatever topic there is."""
+    """Tools of Kafka 2.7 and older write no id, so a znode without one matches any topic of its name."""
     return _id_in(node) in (None, uuid_to_string(topic.id))
 
 
@@ -145,7 +145,8 @@ def _state(partition: Partition) -> dict[str, Any]:
 
 
 def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
-    """Yields the end of a topic. Its own node is the last: while it is there, the rest is known to be left over."""
+    """Yields the removal of a topic's znodes. Its own comes last: while it exists, the others are known to be
+    leftovers."""
     config = f"{TOPIC_CONFIGS}/{name}"
     for path in (config, seen(config), topic_path(name)):
         yield from remove_recursively(tree, path)

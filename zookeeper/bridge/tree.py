@@ -1,6 +1,6 @@
-"""The nodes of ZooKeeper as far as the bridge has to do with them, and the changes that they need.
+"""The bridge's in-memory copy of its znodes, and helpers that compute changes to them.
 
-Paths are those that Kafka's tools know: without the chroot.
+Paths are relative to the chroot, as Kafka's tools see them.
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from typing import Any, Final, NamedTuple
 from zookeeper.migration.kazoo_client import Change
 
 BRIDGE: Final = "/barnabas/bridge"
-"""Says that a bridge keeps these nodes, and of which cluster."""
+"""Marks the tree as maintained by a bridge, and names the cluster."""
 ACTIVE: Final = f"{BRIDGE}/active"
-"""Goes with the session of the bridge that works."""
+"""The ephemeral znode of the active bridge."""
 SEEN: Final = f"{BRIDGE}/seen"
-"""Below it stand copies of what the bridge has taken note of."""
+"""The parent of the copies of znodes that the bridge has processed."""
 
 
 class Node(NamedTuple):
     data: bytes = b""
     version: int = 0
-    """How often the data was changed."""
+    """The data version."""
     owner: int = 0
-    """The session that the node goes with; 0 for one that stays."""
+    """The owning session of an ephemeral znode; 0 for a persistent one."""
 
 
 class Tree:

@@ -1,8 +1,7 @@
-"""What the bridge knows of its nodes in ZooKeeper, kept up to date.
+"""Keeps the bridge's copy of its znodes up to date.
 
-All of them are read once, and again after the connection was lost. After that a look costs a few requests: lists of
-names, and the nodes that watches have told of. Settings are read when a tool has left a note in /config/changes, as
-brokers did.
+All are read once, and again after a lost connection. After that a poll costs a few requests: child lists, and znodes
+whose watches fired. Settings are read after a notification in /config/changes, as brokers did.
 """
 
 from __future__ import annotations
@@ -27,23 +26,23 @@ WATCHED: Final = (BROKERS, TOPICS, DELETED_TOPICS, CHANGES, "/admin")
 
 
 class ChangedZnodes(NamedTuple):
-    """What may have changed on this side."""
+    """The topics and settings that may have changed in ZooKeeper."""
 
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The end of the notes that told of settings, once these were looked at."""
+    """The deletions of change notifications, to apply once they are processed."""
 
 
 class ZnodeWatcher:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._watched: set[str] = set()
-        """Topics whose node the session tells of."""
+        """Topics whose znode has a watch."""
         self.tree = Tree()
 
     def poll(self) -> ChangedZnodes:
-        """Brings the tree up to date, and returns what may have changed in it. Raises Away."""
+        """Updates the tree, and returns the possible changes. Raises DisconnectedError."""
         changed = self._session.changed()
         if self._session.has_watches:
             self._watched -= {path.rpartition("/")[2] for path in changed}
@@ -71,7 +70,7 @@ class ZnodeWatcher:
         return ChangedZnodes(self.topics(), self.configs(), notes)
 
     def topics(self) -> set[str]:
-        """Returns the names of all that the tree has."""
+        """Returns the names of all topics in the tree."""
         return {*self.tree.children(TOPICS), *self.tree.children(DELETED_TOPICS)}
 
     def configs(self) -> set[str]:
@@ -98,7 +97,7 @@ class ZnodeWatcher:
         topics = self._read_topics(names.get(TOPICS, []))
         notes = [f"{CHANGES}/{name}" for name in names.get(CHANGES, [])]
         noted = (noted_path(node.data) for _, node in self._session.get(notes))
-        # Whoever makes a topic writes its settings first, and leaves no note.
+        # A tool that creates a topic writes its settings first, without a notification.
         configs = {path for path in noted if path is not None} | {f"{TOPIC_CONFIGS}/{name}" for name in topics}
         self._read_anew({each for path in configs for each in (*ancestors(path), path)})
         return ChangedZnodes(
@@ -106,8 +105,8 @@ class ZnodeWatcher:
         )
 
     def _read_topics(self, names: Iterable[str]) -> set[str]:
-        """Reads the topics that have changed, with all that is below them, and returns their names. The states are
-        nobody's but the bridge's, and not watched."""
+        """Reads the changed topics with their subtrees, and returns their names. Only the bridge writes partition
+        states, so they are not watched."""
         now = {*names}
         changed = {*self.tree.children(TOPICS)} - now
         self._watched &= now

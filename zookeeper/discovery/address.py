@@ -1,7 +1,7 @@
-"""The address of a node's controller, which files for ZooKeeper do not name.
+"""Chooses the address of a node's controller, which configurations for ZooKeeper do not name.
 
-Nobody publishes its port, so the host has to be the container itself. A name is better than an IP address there: it
-outlasts the container, and so does a restart without ZooKeeper.
+Its port is not published, so the host must be the container itself. A host name is better than an IP address: it
+survives when the container is recreated, so a restart works without ZooKeeper.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _EVERYWHERE: Final = (None, "0.0.0.0", "::")
 
 class ControllerAddress:
     def __init__(self, old: OldSettings) -> None:
-        """Takes the port, and holds it until `release`. Raises StartupError."""
+        """Reserves the port until `release`. Raises StartupError."""
         self._old = old
         self._held: list[socket.socket] = []
         self.advertised = Address(old.advertised.host or own_host_name(), old.advertised.port)
@@ -35,7 +35,7 @@ class ControllerAddress:
 
     @property
     def is_advertised_lasting(self) -> bool:
-        """Tells whether no other container can come to advertise the same."""
+        """Returns whether no other container can later advertise the same address."""
         try:
             ip_address(self.advertised.host)
         except ValueError:
@@ -43,7 +43,7 @@ class ControllerAddress:
         return not self._is_own
 
     def seen_from(self, local_host: str | None, last: Address | None) -> Address:
-        """`local_host` is this machine's address on the way to ZooKeeper, and `last` the result of the last start."""
+        """`local_host` is the local address of the connection to ZooKeeper, and `last` the result of the last start."""
         old = self._old
         if old.own_advertised is not None and old.own_advertised.host:
             return Address(old.own_advertised.host, old.own_advertised.port)
@@ -60,7 +60,7 @@ class ControllerAddress:
         close_all(self._held)
 
     def _free_port(self) -> int:
-        """The port follows from that for other brokers, so it stays the same, and nodes of one host differ in it."""
+        """The port is derived from the inter-broker port, so it is stable, and differs between nodes on one host."""
         listener = self._old.listener
         failure: OSError | None = None
         for step in range(PORTS):
@@ -87,6 +87,6 @@ def _addresses_of(host: str) -> list[str]:
 
 
 def _is_own(host: str, *, with_loopback: bool = False) -> bool:
-    """Tells whether the name leads to this machine, and to no other."""
+    """Returns whether the name resolves to this machine only."""
     addresses = [ip_address(each) for each in _addresses_of(host)]
     return bool(addresses) and all(with_loopback if each.is_loopback else has_address(each) for each in addresses)

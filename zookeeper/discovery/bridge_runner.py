@@ -1,4 +1,4 @@
-"""The bridge for old tools, in a thread of the node that leads the quorum."""
+"""Runs the bridge for old tools in a thread of the quorum leader."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ class BridgeRunner:
         self._said = ""
 
     def ensure(self, session: int) -> None:
-        """Has a bridge run. After a new `session` of the node it needs a new client too, for the reason in link.py."""
+        """Starts a bridge unless one runs. After a new `session` of the node it needs a new client too; see
+        connection.py."""
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
             return
@@ -96,7 +97,7 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Removes the copies that the bridge of a replaced cluster has left. Its mark goes last, in case of a crash."""
+    """Removes the znodes left by the bridge of a replaced cluster. Its marker is removed last, in case of a crash."""
     from zookeeper.bridge.brokers import FOLDERS
     from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
 

@@ -1,7 +1,7 @@
-"""The connection to ZooKeeper: reads a View, and writes the roster and the presence. Its calls block.
+"""The blocking connection to ZooKeeper: reads a View, and writes the roster and the presence.
 
-After any failure the next call makes a new client. A ZooKeeper that has lost its data refuses the old one for ever,
-because that one has seen later transactions.
+After any failure the next call creates a new client. A ZooKeeper that has lost its data rejects the old one forever,
+because that client has seen later transactions.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID
 from zookeeper.migration.znodes.topics import TOPICS
 
 SESSION_S: Final = 6.0
-"""The presence of a killed node stays for so long."""
+"""How long the presence of a killed node remains."""
 PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
 ANSWER_S: Final = 3.0
@@ -50,7 +50,7 @@ _NEEDS_LOGIN: Final = (
 
 
 class AccessDeniedError(DisconnectedError):
-    """ZooKeeper answers, but cannot be used as it is. Waiting does not help."""
+    """ZooKeeper responds, but cannot be used as configured. Retrying does not help."""
 
 
 class ZooKeeperConfig(NamedTuple):
@@ -75,14 +75,14 @@ class ZooKeeperConnection:
         self._root = f"/{chroot.strip('/')}".rstrip("/")
         self._client: KazooClient | None = None
         self._version: int | None = None
-        """Of the roster at the last look."""
+        """The roster's version at the last poll."""
         self._shown: Presence | None = None
         self.sessions = 0
         self.local_host: str | None = None
-        """This machine's address on the way to ZooKeeper."""
+        """The local address of the connection to ZooKeeper."""
 
     def poll(self, token: str) -> View:
-        """Raises Away."""
+        """Raises DisconnectedError."""
         with self._connected() as client:
             found = _wait_for_result(client.get_async(self._root + ROSTER, watch=self._on_change))
             tokens = _wait_for_result(client.get_children_async(self._root + NODES, watch=self._on_change)) or []
@@ -94,7 +94,8 @@ class ZooKeeperConnection:
             return View(found and _decoded(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
-        """A bridge writes its mark first and removes it last, so the mark is read before and after its other znodes."""
+        """A bridge writes its marker first and removes it last, so the marker is read before and after its other
+        znodes."""
         before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
         cluster = client.get_async(self._root + CLUSTER_ID)
         folders = [client.exists_async(self._root + each) for each in (BROKERS, TOPICS)]
@@ -106,7 +107,7 @@ class ZooKeeperConnection:
         return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
 
     def write(self, roster: Roster) -> bool:
-        """Replaces the roster of the last look. Returns False if another node was first. Raises Away."""
+        """Replaces the roster of the last poll. Returns False if another node was first. Raises DisconnectedError."""
         with self._connected() as client:
             data = msgspec.json.encode(roster)
             try:
@@ -119,18 +120,19 @@ class ZooKeeperConnection:
             return True
 
     def show(self, presence: Presence) -> None:
-        """Raises Away."""
+        """Raises DisconnectedError."""
         with self._connected() as client:
             path, data = self._path(presence.token), msgspec.json.encode(presence)
             if self._shown is None:
-                _wait_for_result(client.delete_async(path))  # of an earlier session, with which it would go
+                # It belongs to an earlier session, and would expire with it.
+                _wait_for_result(client.delete_async(path))
                 self._create(client, path, data, is_ephemeral=True)
             elif self._shown != presence:
                 client.set_async(path, data).get(timeout=ANSWER_S)
             self._shown = presence
 
     def hide(self) -> None:
-        """Raises Away."""
+        """Raises DisconnectedError."""
         if self._shown is not None:
             with self._connected() as client:
                 _wait_for_result(client.delete_async(self._path(self._shown.token)))
@@ -151,7 +153,7 @@ class ZooKeeperConnection:
         self.wake()
 
     def _create(self, client: KazooClient, path: str, data: bytes, *, is_ephemeral: bool = False) -> None:
-        """Creates missing parents too. New znodes get the rights of the one above."""
+        """Creates missing parents too. New znodes inherit their parent's ACL."""
         parent = path.rpartition("/")[0] or "/"
         if _wait_for_result(client.exists_async(parent)) is None:
             with suppress(NodeExistsError):
@@ -189,7 +191,8 @@ class ZooKeeperConnection:
         self._client.start_async().wait(HANDSHAKE_S)
 
     def _probe(self) -> str:
-        """Returns this end of a connection to any server. Unlike kazoo, it fails at once, and with the cause."""
+        """Returns the local address of a connection to any server. Unlike kazoo, it fails at once and with the
+        cause."""
         *others, last = self._servers
         for server in others:
             with suppress(OSError):

@@ -1,7 +1,7 @@
 """The znodes by which nodes find one another, below the chroot:
 
     /barnabas/cluster        the Roster; it changes only by conditional writes
-    /barnabas/nodes/TOKEN    the Presence of one process; it goes with its session
+    /barnabas/nodes/TOKEN    the Presence of one process; ephemeral
 
 Ids of clusters and directories are texts, as in meta.properties.
 """
@@ -27,7 +27,7 @@ class Member(Struct, frozen=True):
     """The id of its metadata directory."""
     controller: Address
     advertised: Address
-    """Of its listener for other brokers."""
+    """The address of its inter-broker listener."""
     direct: Address
     """The same listener at the controller's host, for tools that cannot follow `advertised`."""
     is_generated: bool = False
@@ -38,7 +38,7 @@ class Roster(Struct, frozen=True):
     cluster_id: str
     founded_ms: int = 0
     replaces: str | None = None
-    """The cluster that had this place before."""
+    """The cluster that previously used this ZooKeeper path."""
     voters: Mapping[int, str] = {}
     """The directory of each voter, as the leader last wrote them. Empty while unknown."""
     members: Mapping[int, Member] = {}
@@ -56,7 +56,7 @@ class Roster(Struct, frozen=True):
 
 class Presence(Struct, frozen=True):
     token: str
-    """Drawn by each process."""
+    """Random for each process."""
     node_id: int | None
     """None until the roster has given it one."""
     directory: str
@@ -66,7 +66,8 @@ class Presence(Struct, frozen=True):
     is_running: bool = False
     leads: bool = False
     seen: tuple[str, ...] = ()
-    """The tokens of waiting processes. A presence outlives a killed process, so only this answer shows life."""
+    """The tokens of waiting processes. A presence outlives a killed process, so only this acknowledgement proves
+    liveness."""
 
 
 class View(NamedTuple):

@@ -1,6 +1,6 @@
 """Runs beside a node: keeps its presence and the roster in ZooKeeper, and gives Raft the addresses from there.
 
-`running.py` decides. The node depends on none of this: without ZooKeeper it goes on with the last addresses.
+`running.py` decides. The node depends on none of this: without ZooKeeper it continues with the last addresses.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
-"""Between looks while this node starts, for at most HURRY_S."""
+"""The poll interval while this node starts, for at most HURRY_S."""
 HURRY_S: Final = 10.0
 LEAVE_S: Final = 1.0
 NEWEST: Final = 5
@@ -100,7 +100,7 @@ class RosterSync:
             await _in_thread(self._bridging.stop, LEAVE_S)
 
     async def _poll(self) -> bool:
-        """Returns whether the next look can wait."""
+        """Returns whether the next poll can wait."""
         view = View()
         try:
             view = await _in_thread(self._link.poll, self._presence.token)
@@ -183,7 +183,7 @@ class RosterSync:
 
 
 def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
-    """Returns the line that tells how to do without ZooKeeper."""
+    """Returns the log line that explains how to run without ZooKeeper."""
     servers = ",".join(str(member.controller) for _, member in sorted(roster.members.items()))
     texts = {**config.original, "controller.quorum.bootstrap.servers": servers}
     needed = [

@@ -11,9 +11,9 @@ from zookeeper.discovery.roster import ABANDONED_MAX, Member, Presence, Roster, 
 from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside, why_not_here
 
 LEADERLESS_S: Final = 10.0
-"""Raft gets so long to elect a leader before a node concludes that it cannot."""
+"""How long Raft may take to elect a leader before a node concludes that it cannot."""
 YOUNG_MS: Final = 10 * 60_000
-"""A cluster of at most this age gives way to the running cluster whose place it has taken by mistake."""
+"""A cluster up to this age yields to the running cluster that it replaced by mistake."""
 
 
 class NodeState(NamedTuple):
@@ -25,7 +25,7 @@ class NodeState(NamedTuple):
     voters: Mapping[int, str]
     """As its metadata log has them."""
     highest_id: int
-    """Of the brokers in its metadata."""
+    """The highest broker id in its metadata."""
     leaderless_s: float
     was_listed: bool
     """Whether this process has seen its cluster in this ZooKeeper."""
@@ -40,7 +40,7 @@ class KeepRoster(NamedTuple):
 
 
 class StandAside(NamedTuple):
-    """Go on with the last addresses, and write nothing."""
+    """Continue with the last addresses, and write nothing."""
 
     reason: str
 

@@ -1,4 +1,4 @@
-"""The settings of a node, from those of a broker with ZooKeeper and its place in the cluster."""
+"""Derives a node's settings from those of a ZooKeeper-mode broker and its placement in the cluster."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Placement(NamedTuple):
     others: Sequence[Address] = ()
     """The controllers of the other nodes."""
     brokers: int = 1
-    """The number of nodes that are there, this one included."""
+    """The number of live nodes, including this one."""
 
 
 class OldSettings:
@@ -49,7 +49,7 @@ class OldSettings:
         self.given = given
         texts = {key: text.strip() for key, text in given.items()}
         self.node_id = _number(texts, "node.id", -1) if "node.id" in texts else _number(texts, "broker.id", -1)
-        """None if ZooKeeper has to give one."""
+        """None if the roster must assign one."""
         self.first_id = (_number(texts, "reserved.broker.max.id", 1000) or 0) + 1
         self._name = _find_controller_listener(texts)
         if self._name:
@@ -59,7 +59,7 @@ class OldSettings:
         self._name = self._name or free_listener_name([broker])
         name = (broker.settings.get(INTER_BROKER) or broker.inter_broker_protocol).upper()
         self.listener = _named(broker.listeners, name) or broker.listeners[0]
-        """The listener for other brokers."""
+        """The inter-broker listener."""
         self.advertised = _named(broker.advertised, name) or self.listener
         self.own_controller = _named(broker.listeners, self._name)
         """The controller's listener, if the settings name one."""
@@ -89,7 +89,7 @@ class OldSettings:
         }
 
     def _listeners(self, controller: Address) -> dict[str, str]:
-        """The controller listens where the listener for other brokers does, and is secured like it."""
+        """The controller uses the host and the security settings of the inter-broker listener."""
         broker, protocol = self._broker, self.listener.security_protocol
         own = Endpoint(self._name, protocol, self.listener.host, controller.port)
         advertised = [each for each in broker.advertised or broker.listeners if each.listener_name != self._name]
@@ -126,7 +126,7 @@ def _named(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 
 
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
-    """Chooses the listener for other brokers if the settings do not, and have none of the default name."""
+    """Chooses the inter-broker listener if the settings name none, and have none with the default name."""
     names = [each.listener_name for each in broker.listeners]
     if not names:
         raise ConfigError("listeners names no listener")
@@ -155,7 +155,7 @@ def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
 
 
 def access_of(given: Mapping[str, str]) -> ZooKeeperConfig:
-    """Returns the way to ZooKeeper. Raises MigrationError or OSError."""
+    """Returns the connection settings for ZooKeeper. Raises MigrationError or OSError."""
     jaas = given.get("java.security.auth.login.config", "").strip()
     wants_login = "false" not in (given.get(f"zookeeper.sasl.{key}", "").lower() for key in ("enabled", "client"))
     login = login_of(given, Path(jaas) if jaas and wants_login else None, None)

@@ -11,7 +11,7 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""A node without an id may be a voter that is back, or a further node. So it gives the voters longer to return."""
+"""A node without an id may be a returning voter or an additional node, so it waits longer for the voters."""
 
 
 class StartingNode(NamedTuple):
@@ -31,7 +31,7 @@ class FoundCluster(NamedTuple):
     node_id: int
     roster: Roster
     delays: int = 1
-    """The decision must hold for so many founding delays first. Nodes with data use that time to show themselves."""
+    """The decision must stay unchanged for this many founding delays, so that nodes with data have time to appear."""
 
 
 class JoinCluster(NamedTuple):
@@ -57,7 +57,7 @@ def decide(own: StartingNode, view: View) -> Decision:
     own = own._replace(presence=named(own, view))
     if own.presence.cluster_id is not None:
         return _with_data(own, view)
-    # The copies of a bridge look like Kafka's metadata if somebody has removed its mark.
+    # A bridge's znodes look like Kafka's metadata if its marker has been removed.
     if view.has_kafka and not any(each.is_running and each.cluster_id == view.shown_id for each in view.others):
         return Refuse(why_not_beside(view))
     objection = _about_namesakes(own, view)
@@ -103,7 +103,7 @@ def why_abandoned() -> str:
 
 
 def is_taken(view: View, cluster_id: str) -> bool:
-    """Tells whether a ZooKeeper without a roster shows another cluster."""
+    """Returns whether a ZooKeeper without a roster shows another cluster."""
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
 
@@ -121,7 +121,7 @@ def _with_data(own: StartingNode, view: View) -> Decision:
 def _about_namesakes(own: StartingNode, view: View) -> Wait | Refuse | None:
     me = own.presence
     for other in view.others:
-        # The same directory is this node's last life: two processes cannot lock it.
+        # The same directory means this node's previous process, since two processes cannot lock it.
         if me.node_id is None or other.node_id != me.node_id or other.directory == me.directory:
             continue
         if _rank(other) > _rank(me) and me.token in other.seen:
@@ -148,7 +148,7 @@ def _without_roster(own: StartingNode, view: View) -> Decision:
 def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
     me = own.presence
     if me.node_id is not None and roster.voters == {me.node_id: me.directory}:
-        return FoundCluster(me.node_id, roster, delays=0)  # The answer to its own write was lost.
+        return FoundCluster(me.node_id, roster, delays=0)  # The response to its own write was lost.
     with_data = [each for each in view.others if each.cluster_id == roster.cluster_id]
     if any(each.leads and me.token in each.seen for each in with_data):
         return _joined(own, view, roster)
@@ -167,7 +167,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Tells whether the waiting nodes without an id may be these voters with empty disks."""
+    """Returns whether the waiting nodes without an id may be these voters with empty disks."""
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}
     present = [by_directory.get(each.directory, each.node_id) for each in everyone]

@@ -1,9 +1,9 @@
-"""What the command leaves in its folder: node-ID.properties for each node, and one snapshot of the metadata for all.
+"""The command's output directory: node-ID.properties for each node, and one snapshot of the metadata for all.
 
-The snapshot is one as Raft keeps them. Each node puts it into its metadata log at its first start (takeover.py), and
-so all voters begin with the same committed records. Its epoch is above those of the old controllers; `--undo` leaves a
-higher one in ZooKeeper than the nodes had. So of two snapshots, or of a snapshot and a metadata log, the one with the
-higher epoch is of the later life of the cluster.
+The snapshot is in Raft's format. Each node puts it into its metadata log at its first start (takeover.py), and so all
+voters begin with the same committed records. Its epoch is above those of the old controllers; `--undo` leaves a higher
+one in ZooKeeper than the nodes had. So of two snapshots, or of a snapshot and a metadata log, the one with the higher
+epoch is the more recent.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from storage.files import Files, make_dirs_durably
 
 STATIC_QUORUM: Final = MembershipAt(0, None)
-"""The voters stand in the property files, which is kraft.version 0."""
+"""The voters are listed in the property files, which is kraft.version 0."""
 
 
 def snapshot_of(image: MetadataImage, controller_epoch: int) -> OffsetAndEpoch:
-    """Returns the place in the metadata log that the image is to have."""
+    """Returns the image's position in the metadata log."""
     return OffsetAndEpoch(sum(1 for _ in image_records(image)), controller_epoch + 1)
 
 
@@ -39,7 +39,7 @@ def write_bundle(
     properties: Mapping[int, str],
     timestamp_ms: int,
 ) -> None:
-    """Writes all files. Each is whole or not there, and writing them again makes the same ones."""
+    """Writes all files, each atomically. Writing them again gives the same files."""
     make_dirs_durably(files, directory)
     raw = SnapshotFileWriter(files, directory, snapshot_id)
     try:

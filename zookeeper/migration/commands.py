@@ -1,4 +1,4 @@
-"""The steps of `barnabas migrate zookeeper`, in order. Each can be interrupted, and done again."""
+"""The steps of `barnabas migrate zookeeper`, in order. Each can be interrupted and repeated."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from zookeeper.migration.znodes.cluster import CONTROLLER, CONTROLLER_EPOCH, rea
 Say = Callable[[str], None]
 
 NOT_AWAY: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
-"""As after an undoing that was interrupted when all was done."""
+"""For example after a rollback that was interrupted at its very end."""
 
 
 def migrate(
@@ -50,11 +50,12 @@ def migrate(
     files: Files,
     say: Say,
 ) -> None:
-    """Takes a stopped cluster out of ZooKeeper. Without a directory it only tells what it would do.
+    """Migrates a stopped cluster out of ZooKeeper. Without a directory it only prints the plan.
 
-    Of a cluster that has left before, it tells how things stand. Who was interrupted may write the same files again.
+    For an already migrated cluster it prints the status. An interrupted run may write the same files again.
 
-    Raises MigrationError or OSError."""
+    Raises MigrationError or OSError.
+    """
     brokers = [read_broker(file) for file in configs]
     with ZooKeeper(address, login) as zookeeper:
         standing = zookeeper.read_standing()
@@ -101,10 +102,11 @@ def undo(
     *,
     is_real: bool = True,
 ) -> None:
-    """Gives a cluster whose nodes are stopped back to its old brokers. `configs` are files of nodes, and of old brokers
-    where passwords have to be encrypted for them; `copies` are metadata logs from other hosts.
+    """Rolls a stopped cluster back to its old brokers. `configs` are the nodes' files, plus those of old brokers whose
+    passwords must be encrypted; `copies` are metadata logs from other hosts.
 
-    Raises MigrationError or OSError."""
+    Raises MigrationError or OSError.
+    """
     nodes, brokers = _split_configs(configs)
     logger = longest_log(files, _metadata_logs(files, nodes, copies), len(nodes[0].controller_quorum_voters))
     image = read_image(files, logger)
@@ -128,7 +130,7 @@ def undo(
 
 
 def give_up(address: str, login: Login, say: Say) -> None:
-    """Lets old brokers go on after a migration whose nodes were never started. Raises MigrationError."""
+    """Lets old brokers resume after a migration whose nodes were never started. Raises MigrationError."""
     with ZooKeeper(address, login) as zookeeper:
         tree = zookeeper.read_standing()
         check_stopped(tree)
@@ -156,7 +158,7 @@ def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldB
 
 
 def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[str]) -> list[str]:
-    """Returns the metadata logs of controllers that lie on this host, and the copies."""
+    """Returns the controllers' metadata logs on this host, and the copies."""
     found = []
     for node in nodes:
         directory = node.metadata_log_dir
@@ -168,7 +170,7 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
 
 
 def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, say: Say) -> None:
-    """Says what the nodes will say about their files. Raises MigrationError if one of them could not start."""
+    """Prints the warnings that the nodes will log for their files. Raises MigrationError if one could not start."""
     told: set[str] = set()
     temporary = tempfile.TemporaryDirectory()
     with temporary as directory, cleanup_on_interrupt(temporary.cleanup):
@@ -189,7 +191,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOpt
 
 
 def _claim(zookeeper: ZooKeeper, tree: Tree, content: bytes) -> None:
-    """Keeps old brokers off from now on. Raises MigrationError if they were faster."""
+    """Locks old brokers out from now on. Raises MigrationError if one started first."""
     if is_claimed(tree):
         return
     epoch = tree.get(CONTROLLER_EPOCH)

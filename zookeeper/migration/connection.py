@@ -1,6 +1,6 @@
-"""The way to ZooKeeper: reads a cluster's znodes into a Tree, and makes changes.
+"""The migration's ZooKeeper connection: reads a cluster's znodes into a Tree, and applies changes.
 
-What a lost connection or session took with it is asked for again.
+Requests are retried after a lost connection or session.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ from zookeeper.migration.znodes.topics import TOPICS, read_assignment, state_pat
 
 SESSION_S: Final = 10.0
 RETRY_S: Final = 60.0
-"""How long a request is made again that a lost connection took with it."""
+"""How long a request is retried after a lost connection."""
 
 SINGLE: Final = (CLUSTER_ID, CONTROLLER, CONTROLLER_EPOCH, MIGRATION, PRODUCER_IDS)
 WHOLE: Final = (BROKERS, "/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token", "/admin")
-"""Read with all that is below them, but for CHANGES."""
+"""Read recursively, except CHANGES."""
 CHANGES: Final = "/config/changes"
-"""What brokers were told while they ran."""
+"""Change notifications for running brokers."""
 
 
 class ZooKeeper:
@@ -68,7 +68,7 @@ class ZooKeeper:
     # ---- reading
 
     def read(self) -> Tree:
-        """Returns all that a cluster has. Raises MigrationError."""
+        """Returns all znodes of a cluster. Raises MigrationError."""
         with _translate_errors(self.address):
             nodes = dict(self._get(SINGLE))
             names = self._children(TOPICS)
@@ -77,7 +77,7 @@ class ZooKeeper:
             states = (state_path(name, each) for name in names for each in read_assignment(topics, name).replicas)
             for path, state in self._get(states):
                 partition = path.rpartition("/")[0]
-                # Those above hold nothing, and a large cluster has many of them.
+                # These parents hold no data, and a large cluster has many, so they are not read.
                 nodes |= {partition.rpartition("/")[0]: Znode(), partition: Znode(), path: state}
             left = [*WHOLE]
             while left:
@@ -87,13 +87,13 @@ class ZooKeeper:
             return Tree(nodes)
 
     def read_standing(self) -> Tree:
-        """Returns what tells whether the cluster runs, which is quick."""
+        """Returns only the znodes that show whether the cluster is running."""
         with _translate_errors(self.address):
             brokers = [f"{BROKERS}/{name}" for name in self._children(BROKERS)]
             return Tree(dict(self._get([*SINGLE, BROKERS, *brokers])))
 
     def _get(self, paths: Iterable[str]) -> Iterator[tuple[str, Znode]]:
-        """Yields the nodes that there are."""
+        """Yields the znodes that exist."""
         for path, (data, stat) in ask(paths, self._client.get_async, self._client.retry):
             yield path, Znode(data or b"", stat.version, stat.ephemeralOwner or 0, stat.czxid, stat.mtime)
 
@@ -106,18 +106,18 @@ class ZooKeeper:
     # ---- changing
 
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
-        """Makes /controller ours, for good, if no controller was there since the epoch was read. Returns whether it
-        was so."""
+        """Creates a persistent /controller, unless a controller was elected since the epoch was read. Returns whether
+        it did."""
         with _translate_errors(self.address):
             known = {CONTROLLER_EPOCH: controller_epoch_version} if controller_epoch_version >= 0 else {}
             if self._is_made([Change(CONTROLLER, data)], known):
                 return True
-            # The answer may have been lost, and not the request.
+            # The request may have succeeded although its response was lost.
             found = self._client.retry(self._client.exists, CONTROLLER)
             return found is not None and self._client.retry(self._client.get, CONTROLLER)[0] == data
 
     def apply(self, changes: Sequence[Change]) -> None:
-        """Makes changes in the given order. One that was made before counts as made. Raises MigrationError."""
+        """Applies changes in order. An already applied change counts as success. Raises MigrationError."""
         with _translate_errors(self.address):
             for part in portions(changes):
                 if not self._is_made(part, {}):
@@ -125,7 +125,7 @@ class ZooKeeper:
                         self._client.retry(self._apply_one, change)
 
     def _is_made(self, changes: Sequence[Change], known: Mapping[str, int]) -> bool:
-        """Makes the changes at once, or none. What was lost may have been made as well."""
+        """Applies the changes atomically. After a lost response they may have been applied."""
         try:
             results = begin_changes(self._client, changes, self._acl_for, known).get(timeout=ANSWER_S)
         except LOST:
@@ -147,7 +147,7 @@ class ZooKeeper:
             self._client.set(change.path, change.data)
 
     def _acl_for(self, path: str) -> list[ACL]:
-        """Returns the rights of the nearest node above, which are those that brokers give to what they make there."""
+        """Returns the ACL of the nearest existing ancestor, which is the ACL that brokers give to new znodes there."""
         parent = path.rpartition("/")[0]
         if parent not in self._acls:
             try:
@@ -160,7 +160,7 @@ class ZooKeeper:
 
 
 class _translate_errors:
-    """Turns what kazoo raises into a MigrationError that says what it means."""
+    """Translates kazoo's exceptions into a MigrationError that explains them."""
 
     def __init__(self, address: str) -> None:
         self._address = address

@@ -1,8 +1,8 @@
-"""A cluster that has left ZooKeeper: what is told in place of a plan.
+"""The status of an already migrated cluster, which is printed in place of a plan.
 
-What ZooKeeper has is as old as the files that were written when the cluster left. So a plan that is made of it may be
-carried out as long as no node has served, and never again. Nodes do not talk to ZooKeeper. That they serve shows in
-this: somebody answers at the addresses of brokers that ZooKeeper does not know to run.
+ZooKeeper's data is as old as the migration's files. A plan made from it is valid only until a node has served. Nodes do
+not talk to ZooKeeper, so they are detected by their ports: something responds at the address of a broker that is not
+registered in ZooKeeper.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ AT_ONCE: Final = 32
 class Departure(NamedTuple):
     since: str
     old_brokers: Sequence[str]
-    """The ids of those that run all the same."""
+    """The ids of old brokers that are running anyway."""
     silent: Sequence[HostPort]
     answering: Sequence[HostPort]
-    """Where the other brokers were to be reached, and the nodes are now."""
+    """The addresses of the other brokers at which nodes now respond."""
 
     def describe(self, zookeeper: str) -> Iterator[str]:
-        """Yields in lines how things stand, and how to go on or back. `zookeeper` is the address there."""
+        """Yields the lines of the status, and of how to continue or roll back. `zookeeper` is its address."""
         command = "barnabas migrate zookeeper"
         undo = f"{command} {zookeeper} --undo"
         undo_all = f"{undo} --config node-*.properties broker-*.properties"
@@ -57,7 +57,7 @@ class Departure(NamedTuple):
 
 
 def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
-    """Returns None for a cluster that is in ZooKeeper. For another, it looks who answers."""
+    """Returns None for a cluster that is still in ZooKeeper. Otherwise it probes the brokers' addresses."""
     controller = tree.get(CONTROLLER)
     if controller is None or not is_claimed(tree):
         return None
@@ -76,7 +76,7 @@ def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
 
 
 def _address(broker: OldBroker) -> HostPort | None:
-    """Returns where the broker is reached; None if its file does not tell."""
+    """Returns the broker's address; None if its file has none."""
     for each in (*broker.advertised, *broker.listeners):
         if each.host not in (None, ANY_ADDRESS, "::"):
             return HostPort(each.host, each.port)

@@ -1,7 +1,7 @@
-"""What can be wrong with a migration."""
+"""The migration's exception."""
 
 from __future__ import annotations
 
 
 class MigrationError(Exception):
-    """The cluster cannot be taken over, or given back, as it stands. The text says why, and what to do."""
+    """The cluster cannot be migrated or rolled back. The message gives the cause and the remedy."""

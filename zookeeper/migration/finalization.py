@@ -1,7 +1,7 @@
-"""Makes a migration final, on a cluster that runs: its nodes may then write what old brokers cannot read.
+"""Finalizes a migration on a running cluster: its nodes may then write data that old brokers cannot read.
 
-The features that were held back get the levels of a new cluster. Nodes put their meta.properties in place of the old
-ones by themselves (broker/node/migrated_identity.py).
+The features that were held back get the levels of a new cluster. Nodes replace the old meta.properties by themselves
+(broker/node/migrated_identity.py).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ UPGRADE = 1
 
 
 def finalize(client: Client, say: Callable[[str], None]) -> None:
-    """Raises ClientError, or MigrationError if there is nothing to be made final."""
+    """Raises ClientError, or MigrationError if there is nothing to finalize."""
     settings = {entry.name: entry.value for entry in describe_configs(client, [ALL_BROKERS])[ALL_BROKERS]}
     levels = _finalized(client)
     wanted = {

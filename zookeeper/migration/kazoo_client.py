@@ -1,7 +1,7 @@
-"""ZooKeeper's client (kazoo) as the migration and the bridge use it.
+"""Helpers around the ZooKeeper client kazoo, for the migration and the bridge.
 
-Many requests are under way at once, since a large cluster has a node for each partition. The client has a thread of its
-own, and logs in anew with each session.
+Requests are pipelined, since a large cluster has a znode per partition. The client has its own thread, and
+authenticates again with each session.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kazoo.security import ACL, Id, Permissions, make_digest_acl_credential
 from client.credentials.zookeeper import NewSocket, ZooKeeperHandler
 
 AT_ONCE: Final = 1000
-"""Questions that are under way at most."""
+"""The most requests in flight."""
 CHANGES_AT_ONCE: Final = 200
 BYTES_AT_ONCE: Final = 400_000
 """In one transaction. ZooKeeper takes no more than a megabyte by default."""
@@ -30,14 +30,14 @@ ANY_VERSION: Final = -1
 INVALID_ACL: Final = "it refuses the ACL that a new znode inherits from its parent (InvalidACL)"
 
 LOST: Final = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, KazooTimeoutError)
-"""A request or its answer was lost, with the connection or the session. What it asked for may have been done."""
+"""A request or its response was lost with the connection or the session. The request may have been applied."""
 
 logger = logging.getLogger(__name__)
 logging.getLogger("kazoo").setLevel(logging.CRITICAL)
 
 
 class Login(NamedTuple):
-    """How the client shows who it is. `sasl` are options of a SASL client, `digest` is USER:PASSWORD."""
+    """The client's credentials. `sasl` has the options of a SASL client, and `digest` is USER:PASSWORD."""
 
     digest: str | None = None
     sasl: Mapping[str, str] | None = None
@@ -75,7 +75,7 @@ def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
     """Returns the ACL for a new znode, given that of its parent as this client has read it.
 
     ZooKeeper shows a digest as `USER:x` to clients without ADMIN (ZOOKEEPER-1392), and a copy of that would match
-    nobody. The client's own digest is restored, and the others are left out. In their place, those who may create
+    nobody. The client's own digest is restored, and the others are left out. In their place, identities that may create
     znodes get ADMIN, so that the ACL can still be changed; they could have chosen any ACL for the znode anyway.
     """
     logins = (text.partition(":") for scheme, text in client.auth_data if scheme == "digest")
@@ -101,9 +101,10 @@ def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
 def ask(
     paths: Iterable[str], begin: Callable[[str], Any], retry: Callable[..., Any] | None = None
 ) -> Iterator[tuple[str, Any]]:
-    """Yields the answer for each node that exists. `begin` asks for one, and does not wait.
+    """Yields the result for each znode that exists. `begin` sends one request without waiting.
 
-    What is LOST is asked again by way of `retry`, that of the client. Without it the loss is raised."""
+    LOST requests are retried through the client's `retry`. Without it the error is raised.
+    """
 
     def ask_again(path: str) -> Any:
         return begin(path).get(timeout=ANSWER_S)
@@ -124,7 +125,7 @@ def ask(
 
 
 def portions(changes: Iterable[Change]) -> Iterator[list[Change]]:
-    """Yields the changes in as many transactions as they take."""
+    """Splits the changes into transactions."""
     part: list[Change] = []
     size = 0
     for change in changes:
@@ -141,8 +142,8 @@ def portions(changes: Iterable[Change]) -> Iterator[list[Change]]:
 def begin_changes(
     client: KazooClient, changes: Sequence[Change], acl_of: Callable[[str], list[ACL]], known: Mapping[str, int]
 ) -> Any:
-    """Begins to make all of the changes or none, and does not wait. None is made if a node has another version than in
-    `known`. The answer has a result for each of `known`, and then for each change."""
+    """Starts a transaction without waiting. It fails if a znode's version differs from that in `known`. The response
+    has a result for each of `known`, and then for each change."""
     transaction = client.transaction()
     for path, version in known.items():
         transaction.check(path, version)

@@ -1,6 +1,5 @@
-"""How a broker logs in to its ZooKeeper, from its own files: a JAAS file with a context Client, zookeeper.ssl.* in the
-property file. A file with USER:PASSWORD is for ZooKeeper's scheme digest, which Kafka's brokers do not use.
-"""
+"""Reads a broker's ZooKeeper credentials from its own files: the context Client of a JAAS file, and zookeeper.ssl.* in
+the property file. A file with USER:PASSWORD is for ZooKeeper's digest scheme, which Kafka's brokers do not use."""
 
 from __future__ import annotations
 
@@ -35,7 +34,7 @@ def login_of(settings: Mapping[str, str], jaas: Path | None, digest: Path | None
 def _sasl(file: Path) -> dict[str, str] | None:
     modules = parse_file(text_of_file(file.read_bytes()), CONTEXT).get(CONTEXT)
     if not modules:
-        return None  # It is for the brokers' clients alone, and they go to ZooKeeper without a login.
+        return None  # The file is only for the brokers' clients, so the brokers connect to ZooKeeper unauthenticated.
     # ZooKeeper's client takes name and password from Kafka's module for PLAIN as well.
     if modules[0].name not in (DIGEST, PLAIN):
         raise MigrationError(f"{file}: {modules[0].name} is not served for ZooKeeper, only {DIGEST} is")

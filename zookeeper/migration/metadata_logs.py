@@ -1,7 +1,7 @@
-"""The metadata of a cluster whose nodes are stopped, read from their disks.
+"""Reads the metadata of a stopped cluster from its disks, without writing.
 
-What was committed is in the log of each majority of the controllers. Of such a majority the longest log has all of it,
-and is what the quorum would go on with. Nothing is written.
+Every majority of the controllers has each committed record. The longest log of a majority has all of them, and is the
+log that the quorum would continue with.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class MetadataLog(NamedTuple):
     path: str
     end: OffsetAndEpoch
     last_epoch: int
-    """The last one that this controller heard of, in which there may have been no record."""
+    """The last epoch that this controller saw, which may have no record."""
 
 
 def find_log(files: ReadableFiles, path: str) -> str:
@@ -48,7 +48,7 @@ def find_log(files: ReadableFiles, path: str) -> str:
 
 
 def longest_log(files: ReadableFiles, paths: Sequence[str], controllers: int) -> MetadataLog:
-    """Returns the log that has all that was committed. Raises MigrationError if the logs are no majority."""
+    """Returns the log with all committed records. Raises MigrationError if the logs are not a majority."""
     found = {}
     for path in paths:
         holder = DiskLock.holder_of(f"{path.rpartition('/')[0]}/{LOCK}")
@@ -86,7 +86,7 @@ def _snapshots(files: ReadableFiles, path: str) -> list[OffsetAndEpoch]:
 
 
 def _batches(files: ReadableFiles, path: str, from_offset: int) -> Sequence[RecordBatch]:
-    """Returns the whole and valid batches from an offset on. What follows a torn one was never committed."""
+    """Returns the whole, valid batches from an offset on. Nothing after a torn batch was committed."""
     batches: list[RecordBatch] = []
     for base_offset in sorted(base_offsets_of(files.list_dir(path))):
         try:

@@ -1,8 +1,7 @@
-"""All that a cluster's ZooKeeper says, as an image of KRaft metadata.
+"""Converts a cluster's znodes into a KRaft metadata image.
 
 It is the image of a cluster whose brokers are all down: fenced, and leading nothing. The same tree gives the same
-image.
-Counterpart: ZkMigrationClient.readAllMetadata, and what KRaftMigrationDriver makes of it.
+image. Counterpart: ZkMigrationClient.readAllMetadata, and its use in KRaftMigrationDriver.
 """
 
 from __future__ import annotations
@@ -55,10 +54,10 @@ _RENAMED_OF_TOPICS: Final[Mapping[str, Sequence[str]]] = {
 class OldCluster(NamedTuple):
     id: str
     release: str
-    """The oldest release that may have to go on with the cluster, as far as can be told."""
+    """The oldest release that may have to run the cluster after a rollback, as far as is known."""
     image: MetadataImage
     ignored_topic_settings: Sequence[str]
-    """Keys of topics that nobody knows any more."""
+    """Topic settings that no longer exist."""
 
 
 def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
@@ -70,7 +69,7 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
     def directory_of(broker_id: int) -> Uuid:
         broker = by_id.get(broker_id)
         known = [] if broker is None else directory_ids(cluster_id, broker)
-        # Where there are several, the broker tells in which one each replica lies, once it runs.
+        # With several directories, the broker reports each replica's directory once it runs.
         return known[0] if len(known) == 1 else MIGRATING_DIRECTORY
 
     topics = {topic.name: topic for topic in read_topics(tree, cluster_id, directory_of)}
@@ -91,9 +90,10 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 
 
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
-    """Returns the release that the files name for the protocol between brokers, else what the topics tell.
+    """Returns the release of the inter-broker protocol in the files, or else infers it from the topics.
 
-    It may be older than the brokers are, which does no harm."""
+    It may be older than the brokers, which is harmless.
+    """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]
     if releases:
@@ -108,7 +108,7 @@ def release_number(release: str) -> tuple[int, ...]:
 
 
 def secrets_of(brokers: Sequence[OldBroker]) -> Secrets:
-    """Returns what the brokers' passwords are encrypted with. Those for all brokers can be read with anybody's."""
+    """Returns the secrets that encrypt the brokers' passwords. Any of them decrypts the cluster-wide defaults."""
     with_secret = [broker for broker in brokers if PASSWORD_SECRET in broker.settings]
     secrets = {str(broker.id): broker.settings[PASSWORD_SECRET] for broker in with_secret}
     return {"<default>": next(iter(secrets.values())), **secrets} if secrets else {}
@@ -119,7 +119,7 @@ def directory_ids(cluster_id: str, broker: OldBroker) -> list[Uuid]:
 
 
 def _registration(cluster_id: str, broker: OldBroker) -> BrokerRegistration:
-    """Returns the broker as one that is down. It registers anew when it starts."""
+    """Returns the registration of a stopped broker. It registers again when it starts."""
     listeners = broker.advertised or broker.listeners
     return BrokerRegistration(
         id=broker.id,
@@ -144,7 +144,7 @@ def _registration(cluster_id: str, broker: OldBroker) -> BrokerRegistration:
 def _usable(
     configs: Mapping[ConfigResource, Mapping[str, str]], topics: Mapping[str, TopicImage]
 ) -> tuple[dict[ConfigResource, dict[str, str]], list[str]]:
-    """Returns the settings that count from now on, and the keys of topics that do not."""
+    """Returns the settings that still apply, and the topic keys that do not."""
     usable: dict[ConfigResource, dict[str, str]] = {}
     ignored: set[str] = set()
     for resource, config in configs.items():

@@ -1,4 +1,4 @@
-"""What a migration will do, decided from the old cluster and its brokers' files before anything is written. Pure."""
+"""Plans a migration from the old cluster and its brokers' files, before anything is written. Pure."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ from zookeeper.migration.znodes.cluster import read_controller_epoch
 from zookeeper.migration.znodes.topics import DELETED_TOPICS
 
 CONTROLLERS: Final = 3
-"""As many as a quorum needs to outlive one of them. More only make it slower."""
+"""The fewest that survive one failure. More only slow the quorum down."""
 
 
 class MigrationOptions(NamedTuple):
-    """What the user has said beside the brokers' files."""
+    """The user's options, in addition to the brokers' files."""
 
     controllers: Sequence[str] = ()
     """ID or ID@HOST:PORT."""
     protocol: str | None = None
-    """That of the controllers' listener; None for the one between brokers."""
+    """The security protocol of the controllers' listener; None for the inter-broker protocol."""
     absent: frozenset[int] = frozenset()
-    """Brokers that do not come along."""
+    """Brokers that are not migrated."""
     insecure_ignore: frozenset[str] = frozenset()
     """Keys without which the nodes are to start."""
 

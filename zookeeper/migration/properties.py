@@ -1,7 +1,7 @@
-"""The property files of the nodes, each from that of an old broker.
+"""Converts each old broker's property file into a node's.
 
-What the user has written stays, comments too. Settings that went with ZooKeeper are commented out, and what a node
-needs in their place stands at the end. Pure, but for `read_broker`.
+The user's lines are kept, including comments. ZooKeeper's settings are commented out, and their replacements are
+appended. Pure, except `read_broker`.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _GONE: Final = frozenset(
         "reserved.broker.max.id",
     }
 )
-"""Keys of releases up to 3.9 that no node has any more, beside those of ZooKeeper."""
+"""Keys of releases up to 3.9 that were removed, in addition to ZooKeeper's."""
 _GONE_PREFIXES: Final = ("password.encoder.",)
 _RENAMED: Final[Mapping[str, Sequence[str]]] = {
     "delegation.token.master.key": ("delegation.token.secret.key",),
@@ -77,7 +77,7 @@ class OldBroker(NamedTuple):
 
     @property
     def host(self) -> str | None:
-        """The name or address under which other brokers reach this one; None if the file does not tell."""
+        """The host at which other brokers reach this one; None if the file has none."""
         hosts = (each.host for each in (*self.advertised, *self.listeners))
         return next((host for host in hosts if host not in (None, ANY_ADDRESS, "::")), None)
 
@@ -89,7 +89,7 @@ class OldBroker(NamedTuple):
 
 
 class Quorum(NamedTuple):
-    """What the files of all nodes say alike."""
+    """The settings that all nodes share."""
 
     cluster_id: str
     voters: Sequence[Voter]
@@ -102,7 +102,7 @@ class Quorum(NamedTuple):
 
 
 def read_broker(file: Path) -> OldBroker:
-    """Raises MigrationError if the file is none of a broker that uses ZooKeeper."""
+    """Raises MigrationError if the file is not that of a ZooKeeper-mode broker."""
     try:
         settings = {entry.key: entry.value.strip() for entry in read_properties(file)}
         return broker_of(str(file), read_text(file), settings)
@@ -158,7 +158,7 @@ def _broker_id(file: str, settings: Mapping[str, str]) -> int:
     for directory in log_dirs(settings):
         try:
             found = decode_meta_properties((Path(directory) / "meta.properties").read_bytes()).node_id
-        except Exception:  # It lies on another host, or is damaged.
+        except Exception:  # It is on another host, or is damaged.
             continue
         if found is not None:
             return found
@@ -180,7 +180,7 @@ def free_listener_name(brokers: Iterable[OldBroker]) -> str:
 
 
 def free_ports(brokers: Sequence[OldBroker], controllers: Mapping[int, str]) -> dict[int, int]:
-    """Returns a port for each controller, given their hosts. Those of one host get different ones."""
+    """Returns a port for each controller, given their hosts. Controllers on one host get different ports."""
     taken = {(broker.host, each.port) for broker in brokers for each in broker.listeners}
     ports = {}
     for controller, host in controllers.items():
@@ -247,7 +247,7 @@ def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
 
 
 def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict[str, str]:
-    """Returns how controllers know who connects: as brokers did among themselves."""
+    """Returns the controllers' authentication settings, which are the brokers' inter-broker settings."""
     prefix = f"listener.name.{listener_name.lower()}."
     if protocol != "SSL" and not protocol.startswith("SASL_"):
         return {}
@@ -260,5 +260,5 @@ def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict
 
 
 def mechanism_of(broker: OldBroker) -> str:
-    """Returns the mechanism by which brokers log in to each other."""
+    """Returns the inter-broker SASL mechanism."""
     return broker.settings.get("sasl.mechanism.inter.broker.protocol") or "GSSAPI"

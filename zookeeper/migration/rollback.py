@@ -1,7 +1,7 @@
-"""What has to change in ZooKeeper so that the old brokers go on where the cluster stands now.
+"""Plans the znode changes that let the old brokers resume from the cluster's current state.
 
-All nodes that the cluster should have there are made from its metadata, and compared with those that there are. So what
-was interrupted goes on where it stood. /controller, which keeps old brokers off, is removed at the very end.
+All wanted znodes are built from the metadata and compared with the existing ones, so an interrupted rollback continues
+where it stopped. /controller, which locks old brokers out, is removed last.
 """
 
 from __future__ import annotations
@@ -42,23 +42,23 @@ ROOTS: Final = (
     TOKENS,
     DELETED_TOPICS,
 )
-"""All below these nodes is the cluster's metadata."""
+"""Everything below these znodes is the cluster's metadata."""
 
 
 class Rollback(NamedTuple):
     changes: list[Change]
     left_out: list[str]
-    """Nodes that brokers of that release have no place for."""
+    """Znodes that brokers of that release do not support."""
 
 
 def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) -> Rollback:
-    """`last_epoch` is the last one of the cluster's metadata quorum. Raises MigrationError if the cluster stays."""
+    """`last_epoch` is the metadata quorum's last epoch. Raises MigrationError if the cluster cannot be rolled back."""
     if COMPATIBLE_RELEASE not in image.configs.of(CLUSTER_DEFAULT):
         raise MigrationError(
             "the cluster does not go back: its migration was made final (--finalize), and its nodes may have "
             "written files that the old brokers cannot read"
         )
-    # Brokers make the roots that their release knows.
+    # Brokers create the roots that their release knows.
     wanted, left_out = {}, []
     for path, data in _nodes(tree, image, last_epoch, secrets):
         root = next((root for root in ROOTS if path.startswith(f"{root}/")), None)
@@ -71,7 +71,7 @@ def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Se
 
 
 def describe_rollback(tree: Tree, image: MetadataImage, back: Rollback) -> Iterator[str]:
-    """Yields in lines what changes in ZooKeeper, and what is left to do on the brokers' hosts."""
+    """Yields lines that describe the znode changes, and the remaining steps on the brokers' hosts."""
     now, before = image.topics.by_name.keys(), set(tree.children(TOPICS))
     yield f"topics       {len(now)}: {len(now - before)} new, {len(before - now)} deleted since"
     yield f"znodes       {len(back.changes)} to be changed"
@@ -102,7 +102,7 @@ def _nodes(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) 
 
 
 def _removals(tree: Tree, wanted: dict[str, bytes]) -> Iterator[Change]:
-    """Yields the nodes that must go, each before its parent."""
+    """Yields the znodes to delete, each before its parent."""
     needed = {parent for path in wanted for parent in _parents(path)}
     for root in ROOTS:
         there = [path for path, _ in tree.below(root)]
@@ -127,7 +127,7 @@ def _writes(tree: Tree, wanted: dict[str, bytes]) -> Iterator[Change]:
 
 
 def _parents(path: str) -> list[str]:
-    """Returns the nodes above, the highest first."""
+    """Returns the ancestors, from the root down."""
     parts = path.split("/")
     return ["/".join(parts[:end]) for end in range(2, len(parts))]
 

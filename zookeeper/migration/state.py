@@ -1,8 +1,8 @@
-"""Whether a cluster can be taken over as it stands in ZooKeeper, or be given back.
+"""Checks whether a cluster's state in ZooKeeper allows a migration or a rollback.
 
-While the cluster is away from ZooKeeper, the node /controller is ours and stays there: an old broker that is started by
-mistake finds a controller and waits for it, and does not begin to lead with what it knows. Kafka's own migration keeps
-its brokers off in the same way.
+After a migration, /controller is a persistent znode of ours. An old broker that is started by mistake finds a
+controller and waits for it, instead of leading with stale metadata. Kafka's own migration locks its brokers out in the
+same way.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, MIGRATION
 from zookeeper.migration.znodes.content import integer, read_object, write_object
 
 OWNER: Final = "barnabas"
-"""The field in /controller that tells whose it is."""
+"""The field in /controller that marks it as ours."""
 NO_BROKER: Final = 2**31 - 1
-"""The controller's id there. No broker has it, or that one would take itself for the controller."""
+"""The controller id in that znode. No broker may have it, or that broker would consider itself the controller."""
 
 
 def claim(snapshot: str, voters: Iterable[Voter] = ()) -> bytes:
-    """Returns the content of /controller while the cluster is away. `snapshot` is with what it began there, `voters`
-    are its controllers."""
+    """Returns the content of /controller after a migration. `snapshot` is the initial snapshot, and `voters` are the
+    controllers."""
     controllers = ",".join(map(str, voters))
     return write_object(
         {"version": 1, "brokerid": NO_BROKER, "timestamp": "0", OWNER: snapshot, "controllers": controllers}
@@ -37,7 +37,7 @@ def is_claimed(tree: Tree) -> bool:
 
 
 def is_claimed_with(tree: Tree, content: bytes) -> bool:
-    """Whether the cluster is away with this very content. What an older version has left out counts as the same."""
+    """Whether /controller has this content. Fields that an older version omitted count as equal."""
     return is_claimed(tree) and read_object(tree, CONTROLLER).items() <= json.loads(content).items()
 
 
@@ -50,7 +50,7 @@ def check_stopped(tree: Tree) -> None:
 
 
 def problem_with_running(tree: Tree) -> str | None:
-    """Returns who uses the cluster, and what to do; None if nobody does."""
+    """Returns a message about the running brokers and the remedy; None if none runs."""
     running = tree.children(BROKERS)
     if running:
         addresses = ", ".join(f"{broker} ({_address(tree, broker)})" for broker in running)
@@ -75,7 +75,7 @@ def _address(tree: Tree, broker: str) -> str:
 
 
 def refuse_other_migration(tree: Tree) -> None:
-    """Raises MigrationError for a cluster that Kafka 3.4 to 3.9 is moving itself, or has moved."""
+    """Raises MigrationError for a cluster that Kafka 3.4 to 3.9 is migrating itself, or has migrated."""
     if MIGRATION not in tree:
         return
     state = read_object(tree, MIGRATION)

@@ -1,4 +1,4 @@
-"""The nodes of a ZooKeeper as one value, with paths as a cluster's brokers see them: without the chroot."""
+"""A snapshot of ZooKeeper's znodes, with paths relative to the chroot."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import NamedTuple
 class Znode(NamedTuple):
     data: bytes = b""
     version: int = 0
-    """How often the data was changed."""
+    """The data version."""
     ephemeral_owner: int = 0
-    """The session that the node goes with; 0 for one that stays."""
+    """The owning session of an ephemeral znode; 0 for a persistent one."""
     created_zxid: int = 0
     modified_ms: int = 0
 

@@ -141,7 +141,7 @@ def _imports(state: State, subject: str) -> bool:
 
 
 def _check_mode(state: State, subject: str, request: RegisterSchemaRequest) -> bool:
-    """Tells whether the schema is imported."""
+    """Returns whether the schema is imported."""
     check_writable(state, subject)
     imports = _imports(state, subject)
     if imports and _id_of(request) is None:

@@ -1,4 +1,4 @@
-"""The znodes of Apache Kafka 2.1 to 3.9, a subject a file: reading them out of a tree, and writing them for one.
+"""Parses and builds the znodes of Apache Kafka 2.1 to 3.9, one file per subject.
 
-Pure. What is written keeps what it does not know of the node that is there. Counterpart: kafka.zk.ZkData.
+Pure. A rewritten znode keeps its unknown fields. Counterpart: kafka.zk.ZkData.
 """

@@ -32,7 +32,7 @@ def _words(values: Iterable[E]) -> dict[str, E]:
 
 RESOURCE_TYPES: Final = _words(ResourceType)
 KINDS: Final = [f"{root}/{name}" for root in ROOTS.values() for name in RESOURCE_TYPES]
-"""The nodes below which those of the resources lie. Brokers make them for the kinds that they know."""
+"""The parents of the resources' znodes. Brokers create them for the resource types that they know."""
 _OPERATIONS: Final = _words(Operation)
 _PERMISSIONS: Final = _words(Permission)
 

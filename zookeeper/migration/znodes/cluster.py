@@ -1,9 +1,9 @@
-"""What the cluster has once: its id, the epoch of its controllers, who runs, and the last block of producer ids.
+"""The cluster-wide znodes: cluster id, controller epoch, live brokers, and the last block of producer ids.
 
     /cluster/id                    {"version":"1","id":"..."}
     /controller_epoch              5
-    /controller                    {"version":2,"brokerid":1,"timestamp":"..."}     goes with its session
-    /brokers/ids/1                 the broker's addresses                           goes with its session
+    /controller                    {"version":2,"brokerid":1,"timestamp":"..."}     ephemeral
+    /brokers/ids/1                 the broker's addresses                           ephemeral
     /latest_producer_id_block      {"version":1,"broker":1,"block_start":"1000","block_end":"1999"}
     /migration                     how far a migration by Kafka 3.4 to 3.9 has come
 

@@ -1,4 +1,4 @@
-"""What topics and brokers have set: {"version":1,"config":{"retention.ms":"1000"}} in /config/topics/NAME and
+"""The dynamic settings of topics and brokers: {"version":1,"config":{"retention.ms":"1000"}} in /config/topics/NAME and
 /config/brokers/ID.
 
 Passwords of brokers are encrypted there with the broker's `password.encoder.secret`. Counterpart: ConfigEntityZNode.
@@ -26,7 +26,7 @@ Secrets = Mapping[str, str]
 
 
 def read_config(tree: Tree, path: str) -> dict[str, str]:
-    """Returns the settings in a node of /config, whatever they are of."""
+    """Returns the settings in any znode below /config."""
     config = read_object(tree, path).get("config", {})
     if not isinstance(config, dict) or not all(isinstance(value, str) for value in config.values()):
         raise unreadable(path, "its config is no object with texts")
@@ -38,8 +38,8 @@ def write_config(config: Mapping[str, str]) -> bytes:
 
 
 def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict[ConfigResource, dict[str, str]]:
-    """Returns what is set for topics, for these brokers, and for all. Raises MigrationError for a password that cannot
-    be read."""
+    """Returns the settings of topics, of these brokers, and the broker defaults. Raises MigrationError for an
+    unreadable password."""
     found = {}
     for name in tree.children(TOPIC_CONFIGS):
         found[ConfigResource(ResourceType.TOPIC, name)] = read_config(tree, f"{TOPIC_CONFIGS}/{name}")
@@ -85,8 +85,8 @@ def config_nodes(
     secrets: Secrets,
     own_keys: Collection[str],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields the nodes for what is set now, and one for each of `topics`. What other brokers than these have set stays
-    as it is there, and so do settings that only old brokers know; `own_keys` are those that they must not see."""
+    """Yields the znodes of the current settings, and one for each of `topics`. Settings of other brokers, and settings
+    that only old brokers know, are kept. `own_keys` are hidden from old brokers."""
     now = {_path_of(resource): config for resource, config in resources.items() if resource.type in _ROOTS}
     paths = {f"{BROKER_CONFIGS}/{name}" for name in tree.children(BROKER_CONFIGS)}
     paths |= {path for path in now if path.startswith(BROKER_CONFIGS)}

@@ -12,7 +12,7 @@ from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.tree import Tree
 
 DEFAULT: Final = "<default>"
-"""Stands in paths for all brokers, users or clients that have nothing of their own."""
+"""The path segment for the defaults of brokers, users or clients."""
 
 
 def read_object(tree: Tree, path: str) -> dict[str, Any]:
@@ -38,7 +38,7 @@ def unreadable(path: str, why: str) -> MigrationError:
 
 
 def integer(path: str, content: Mapping[str, Any], name: str, default: int | None = None) -> int:
-    """Returns a whole number, which older brokers wrote as a text at times."""
+    """Returns an integer, which older brokers sometimes wrote as a string."""
     value = content.get(name, default)
     if isinstance(value, str) and re.fullmatch(r"-?[0-9]{1,19}", value, re.ASCII):
         value = int(value)

@@ -36,7 +36,7 @@ QUOTAS: Final = frozenset(
 
 
 def entities(tree: Tree) -> Iterator[tuple[str, QuotaEntity]]:
-    """Yields all nodes that may have quotas, and whose they are."""
+    """Yields all znodes that may have quotas, with their entities."""
     for name in tree.children(USERS):
         path, user = f"{USERS}/{name}", (USER, from_path(name))
         yield path, (user,)

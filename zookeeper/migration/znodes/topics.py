@@ -94,7 +94,7 @@ def read_state(tree: Tree, name: str, partition: int) -> PartitionState | None:
 
 
 def read_reassignments(tree: Tree) -> dict[TopicPartition, tuple[int, ...]]:
-    """Returns the replicas that partitions are to have, where they were asked for by way of ZooKeeper."""
+    """Returns the target replicas of reassignments that were requested through ZooKeeper."""
     wanted = {}
     entries = read_object(tree, REASSIGNMENTS).get("partitions", [])
     if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
@@ -106,10 +106,11 @@ def read_reassignments(tree: Tree) -> dict[TopicPartition, tuple[int, ...]]:
 
 
 def read_topics(tree: Tree, cluster_id: str, directory_of: Callable[[int], Uuid]) -> Iterator[TopicImage]:
-    """Yields the topics as they stand while no broker runs: no partition has a leader, and the next one's epoch is
-    new. Topics that are being deleted are left out. One without an id gets the same at every reading.
+    """Yields the topics of a stopped cluster: no partition has a leader, and the next leader gets a new epoch. Topics
+    that are being deleted are omitted. A topic without an id gets a deterministic one.
 
-    `directory_of` tells in which log directory the replicas of a broker lie."""
+    `directory_of` gives the log directory of a broker's replicas.
+    """
     deleted = set(tree.children(DELETED_TOPICS))
     reassignments = read_reassignments(tree)
     for name in tree.children(TOPICS):
@@ -187,7 +188,7 @@ def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int)
 
 
 def _state(partition: PartitionRegistration, controller_epoch: int) -> bytes:
-    """Nobody leads: the first controller elects one of those in sync, in an epoch that no log has."""
+    """There is no leader: the first controller elects an in-sync replica, in an epoch that no log has."""
     content = {
         "controller_epoch": controller_epoch,
         "leader": NO_LEADER,

@@ -1,4 +1,4 @@
-"""The nodes that users, clients and addresses have in /config: what read quotas.py and scram.py, to be written."""
+"""Builds the znodes of users, clients and addresses in /config, which quotas.py and scram.py read."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def user_nodes(
     quotas: Mapping[QuotaEntity, Mapping[str, float]],
     credentials: Mapping[tuple[int, str], ScramCredential],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields the nodes of all that have quotas or credentials, or had some. Other settings in them stay."""
+    """Yields the znodes of all entities that have or had quotas or credentials. Their other settings are kept."""
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):
         there = read_config(tree, path)
