@@ -1,5 +1,5 @@
-"""Kafka's formats as Python values: requests and responses, records, metadata, coordinator state. Bytes in, bytes out.
+"""Kafka's formats as Python values: requests and responses, records, metadata and coordinator state.
 
-Pure: no clock, socket, file or task. Nothing here knows configuration or policy. Start at `schema` (what a message is),
-`apis` (which messages there are) and `records` (what lies in logs).
+The package is pure: it uses no clock, socket, file, task or configuration. Start with `schema` (how messages are
+declared), `apis` (the list of APIs) and `records` (the log format).
 """

@@ -1,4 +1,4 @@
-"""Kafka's words and numbers for rights: kinds of resources, patterns of names, operations, permissions.
+"""The enums of Kafka's ACLs: resource types, pattern types, operations and permissions.
 
 The numbers are those on the wire and in metadata records. Counterpart: ResourceType, PatternType, AclOperation,
 AclPermissionType.
@@ -10,9 +10,9 @@ from enum import IntEnum
 from typing import Final
 
 UNKNOWN: Final = 0
-"""In each of these enumerations. It is no value that anybody could ask for."""
+"""Shared by all these enums. It is never valid in a request."""
 ANY: Final = 1
-"""In each of these enumerations, and only in filters."""
+"""Shared by all these enums, and valid only in filters."""
 
 
 class ResourceType(IntEnum):
@@ -28,7 +28,7 @@ class ResourceType(IntEnum):
 class PatternType(IntEnum):
     ANY = 1
     MATCH = 2
-    """Only in filters: all patterns that a name fits."""
+    """Only in filters: all patterns that match a name."""
     LITERAL = 3
     PREFIXED = 4
 
@@ -62,6 +62,6 @@ CLUSTER_NAME: Final = "kafka-cluster"
 WILDCARD: Final = "*"
 """As the name of a literal pattern it stands for all names, as a host for all hosts."""
 ANONYMOUS: Final = "User:ANONYMOUS"
-"""The principal of whoever has not shown who they are."""
+"""The principal of an unauthenticated client."""
 EVERYONE: Final = "User:*"
-"""The principal of ACLs that hold for all users."""
+"""The principal of ACLs that apply to all users."""

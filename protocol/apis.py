@@ -110,8 +110,8 @@ STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
-"""ApiVersions names this version of Produce as the lowest, although 3 is the lowest that is served. librdkafka takes a
-broker with a higher one for a broker that does not know some compression codecs (KAFKA-18659). Kafka does the same."""
+"""ApiVersions advertises this as the minimum Produce version, although the real minimum is 3, as Kafka does. Otherwise
+librdkafka concludes that the broker lacks some compression codecs (KAFKA-18659)."""
 
 
 class ApiSpec(NamedTuple):
@@ -257,6 +257,6 @@ def request_header_version(key: int, version: int) -> int:
 
 
 def response_header_version(key: int, version: int) -> int:
-    """Returns the version of a response's header. ApiVersions is always answered with version 0, since its sender may
-    know no flexible versions (KIP-511)."""
+    """Returns the version of a response's header. ApiVersions always uses version 0, because the client may not support
+    flexible versions (KIP-511)."""
     return 1 if APIS[key].is_flexible(version) and key != API_VERSIONS else 0

@@ -1,6 +1,6 @@
-"""What generated codecs call: the rare ways of a format, kept out of line, and the errors.
+"""Runtime support for generated codecs: rare cases of the format, and errors.
 
-The names here are globals of every generated function, see `protocol.compiler`.
+These names are the globals of every generated function; see `protocol.compiler`.
 """
 
 from __future__ import annotations
@@ -46,25 +46,25 @@ __all__ = [
     "write_records",
 ]
 
-UNCOPIED_BYTES_MIN: Final = 4096  # below, copying records is cheaper than one more piece for the socket
+UNCOPIED_BYTES_MIN: Final = 4096  # smaller records are cheaper to copy than to write separately
 
 
 ARRAY_LENGTH_MAX: Final = 1_000_000
-"""Elements of one array, as Apache Kafka has it since 4.3.2 (CVE-2026-111108). In a request it holds for all arrays
-together, or arrays within arrays could make all of it elements of a few bytes."""
+"""The maximum elements of one array, as in Apache Kafka since 4.3.2 (CVE-2026-111108). For a request it limits all
+arrays together, because nested arrays could otherwise fill the request with tiny elements."""
 ELEMENTS_WITH_RECORDS_MAX: Final = 100_000
-"""The same for a request with records, which is read in one turn of the loop."""
+"""The limit for a request with records, which is decoded without yielding."""
 TAGS_MAX: Final = 10_000
-"""Tagged fields of one struct, likewise (CVE-2026-111115)."""
+"""The maximum tagged fields of one struct (CVE-2026-111115)."""
 STRING_BYTES_MAX: Final = 0x7FFF
 REPLACEMENT: Final = "\ufffd"
 STRING_ERRORS: Final = "barnabas.java"
-"""The name of `replace_as_java` for the decoders of strings."""
+"""The codec error handler name of `replace_as_java`."""
 
 
 def replace_as_java(error: UnicodeError) -> tuple[str, int]:
-    """What is not UTF-8 becomes U+FFFD, as often as in Java: once for a half of a surrogate pair, of which Python would
-    replace each byte. A string that may get too long for an answer that repeats it is a DecodeError."""
+    """Replaces invalid UTF-8 with as many U+FFFD as Java does: one per encoded surrogate, where Python uses one per
+    byte. Raises DecodeError if the string could become too long to echo in a response."""
     assert isinstance(error, UnicodeDecodeError)
     data, start = error.object, error.start
     if len(data) > STRING_BYTES_MAX // len(REPLACEMENT.encode()):
@@ -107,7 +107,7 @@ def read_unknown_tags(data: Buffer, position: int, limit: int, count: int) -> tu
             raise DecodeError(f"tagged field {tag} appears twice")
         fields[tag] = bytes(data[position:end])
         position = end
-    return fields or None, position  # a count of zero may come in more bytes than it needs
+    return fields or None, position  # a count of zero may have an overlong encoding
 
 
 def join_tags(known: dict[int, bytes], unknown: dict[int, bytes] | None) -> bytes:
@@ -132,7 +132,7 @@ def records_size(records: RecordBytes) -> int:
 
 
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
-    """Appends the records. A stretch of a file is never copied, however short: its bytes may still be on the disk."""
+    """Appends the records. A file range is never copied, however short, because reading it may block."""
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):
             cuts.append(len(parts))

@@ -1,4 +1,4 @@
-"""From a message class to Python source: what `protocol.encoder` and `protocol.decoder` share.
+"""Compiles message classes to Python source: the code shared by `protocol.encoder` and `protocol.decoder`.
 
 A struct is handled as runs: fields of fixed size that follow one another become one call of `struct`, together with the
 length or count that ends them. Nested structs and arrays are unrolled into the same function. So a field costs about a
@@ -45,8 +45,7 @@ def resolve(cls: type[Message]) -> tuple[ResolvedField, ...]:
 
 
 def shared_default(cls: type[Message], name: str) -> Any:
-    """The default of a field that is a struct, as encoders know it: a message that holds this very object is spared the
-    comparison. Nobody may change it."""
+    """Returns the shared default of a struct field, which encoders recognize by identity. It must not be mutated."""
     return next(resolved.default for resolved in resolve(cls) if resolved.name == name)
 
 
@@ -74,7 +73,7 @@ class Source:
     """One generated function under construction: its lines, the names they use, and the pending run."""
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
-        """With `pauses` the function is a generator, which yields whenever it is done with an element of a list."""
+        """With `pauses` the function is a generator that yields after each list element."""
         self.cls = cls
         self.version = version
         self.pauses = pauses

@@ -1,10 +1,9 @@
-"""Generates decoders: from bytes of any kind to a message or a DecodeError.
+"""Generates decoders, which turn arbitrary bytes into a message or raise DecodeError.
 
-What the generated code relies on: `struct.error` and IndexError mean that the data ended, and become a DecodeError in
-`protocol.schema`. Slices never raise, so a length is compared with what is left before it is used; a count is believed
-only when as many elements of minimal size could follow, and never above what anybody needs: an element of a few bytes
-becomes an object of a hundred. Tagged fields must end where their size says. Strings that are not UTF-8 are no error,
-but get replacement characters, as Java's do.
+In generated code, `struct.error` and IndexError mean truncated data; `protocol.schema` turns them into DecodeError.
+Slicing never raises, so each length is checked against the remaining bytes. A count is accepted only if that many
+minimal elements could follow, and is also capped, because a few bytes become an object of a hundred. A tagged field
+must end where its size says. Invalid UTF-8 gets replacement characters, as in Java.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ def decoder_source(cls: type[Message], version: int) -> str:
 
 
 class DecoderSource(Source):
-    """Writes `generated(data, pos)`, which returns the message and the position behind it."""
+    """Writes `generated(data, pos)`, which returns the message and the position after it."""
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
         super().__init__(cls, version, pauses=pauses)
@@ -73,7 +72,7 @@ class DecoderSource(Source):
     def varint_prefix(self) -> str:
         n = self.flush("B")
         with self.block(f"if {n} > 127:"):
-            # Records are nearly always longer than one byte can tell; for two, a call would cost more than the work.
+            # Records nearly always need a two-byte length, which is cheaper to decode inline than with a call.
             with self.block("if data[pos] < 128:"):
                 self.line(f"{n} += (data[pos] - 1) << 7")
                 self.line("pos += 1")
@@ -181,7 +180,7 @@ class DecoderSource(Source):
 
     @contextmanager
     def nulls(self, path: str, variable: str, n: str, compact: bool, nullable: bool) -> Iterator[None]:
-        """The two ways on from a length: null, and in the block the rest."""
+        """Writes the branch on a length: the null case, and the block for all others."""
         with self.block(f"if {n} == 0:" if compact else f"if {n} < 0:"):
             self.line(f"{variable} = None" if nullable else f"fail_null({path!r})")
         with self.block("else:"):

@@ -1,11 +1,11 @@
-"""What can go wrong: error codes of the protocol, and the exceptions that stand for the other kinds of failure.
+"""The protocol's error codes, and the exceptions for other kinds of failure.
 
-Four kinds, never mixed. An expected outcome is an `ErrorCode`, in a field of a response; where a handler finds it deep
-down it may raise `ApiError`. A peer that broke the protocol is a `DecodeError` and loses its connection. A failed disk
-is a `StorageError` and takes its log directory offline. Our own mistakes are asserts.
+There are four kinds. An expected outcome is an `ErrorCode` in a response, which deeply nested code may raise as
+`ApiError`. A protocol violation is a `DecodeError` and closes the connection. A disk failure is a `StorageError` and
+takes its log directory offline. Bugs fail asserts.
 
-Codes, names and `retriable` are Kafka's (`org.apache.kafka.common.protocol.Errors`). The sentences are our own; they
-travel in `error_message` fields where nothing more precise is known.
+Codes, names and `retriable` are Kafka's (`org.apache.kafka.common.protocol.Errors`). The default messages are our own,
+and go into `error_message` fields when there is no more specific one.
 """
 
 from __future__ import annotations
@@ -165,7 +165,7 @@ class ErrorCode(IntEnum):
 
 
 class ApiError(Exception):
-    """An expected refusal on a request's path: the response carries `code`, and `message` where it has room."""
+    """An expected error in a request. The response carries `code`, and `message` if it has a field for it."""
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
         super().__init__(code, message)
@@ -177,7 +177,7 @@ class ApiError(Exception):
 
 
 class DecodeError(Exception):
-    """Bytes of a peer or a file are not what the format says."""
+    """Bytes from a peer or a file are malformed."""
 
 
 class StorageError(Exception):

@@ -1,7 +1,7 @@
-"""What whoever asks a node needs of the protocol: a version that both sides know, a request as a frame, its answer.
+"""The client side of the protocol: version negotiation, request framing and response decoding.
 
-A connection begins with ApiVersions. A node that does not know the version of that request answers in version 0, with
-the error UNSUPPORTED_VERSION (KIP-511). Counterpart: NodeApiVersions, RequestHeader, NetworkClient.parseResponse.
+A connection starts with ApiVersions. A node that does not support that request's version responds in version 0 with
+UNSUPPORTED_VERSION (KIP-511). Counterpart: NodeApiVersions, RequestHeader, NetworkClient.parseResponse.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ OLDEST_API_VERSIONS: Final = 0
 NEWEST_API_VERSIONS: Final = 4
 
 Ranges = Mapping[int, tuple[int, int]]
-"""By API key the lowest and the highest version that a node knows."""
+"""A node's minimum and maximum version, by API key."""
 
 BEFORE_AGREEMENT: Final[Ranges] = {API_VERSIONS: (OLDEST_API_VERSIONS, NEWEST_API_VERSIONS)}
 
@@ -37,8 +37,7 @@ def api_key(request: Message) -> int:
 
 
 def first_request() -> ApiVersionsRequest:
-    """Returns what a connection begins with. It is sent in the newest version, and once more in the oldest where
-    `wants_oldest` says so."""
+    """Returns the ApiVersions request. Send it in the newest version, and again in the oldest if `wants_oldest`."""
     return ApiVersionsRequest(client_software_name="barnabas", client_software_version=__version__)
 
 
@@ -48,7 +47,7 @@ def wants_oldest(response: Message) -> bool:
 
 
 def agreement(response: Message) -> ApiVersionsResponse:
-    """Returns the answer to the first request, if it tells versions. Otherwise it raises ConnectionError."""
+    """Returns the ApiVersions response, or raises ConnectionError if it has an error."""
     assert isinstance(response, ApiVersionsResponse)
     if response.error_code:
         raise ConnectionError(f"its ApiVersions response has an error code: error {response.error_code}")
@@ -60,7 +59,7 @@ def ranges_of(response: ApiVersionsResponse) -> Ranges:
 
 
 def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
-    """The newest that both sides know, and none newer than `newest`."""
+    """Returns the newest version that both sides support, up to `newest`."""
     spec = APIS[key]
     lowest, highest = ranges.get(key, (0, -1))
     highest = min(highest, spec.highest_stable if newest is None else newest)
@@ -70,7 +69,7 @@ def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
 
 
 def frame_request(request: Message, version: int, correlation_id: int, client_id: str) -> list[Buffer]:
-    """The request with its size and header, in pieces that follow one another."""
+    """Returns the request with its size and header, as consecutive buffers."""
     key = api_key(request)
     body = encode_parts(request, version)
     header = RequestHeader(
@@ -82,9 +81,9 @@ def frame_request(request: Message, version: int, correlation_id: int, client_id
 
 
 def decode_response(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
-    """The response in a frame without its size; DecodeError where it is none to this request."""
+    """Decodes a frame without its size prefix. Raises DecodeError if it is not the response to this request."""
     if frame[:5] == _PLAIN_HEADER.pack(correlation_id, 0) and response_header_version(key, version) == 1:
-        position = _PLAIN_HEADER.size  # As nearly always. A long frame would be copied only to read this.
+        position = _PLAIN_HEADER.size  # The common case, which avoids copying a long frame.
     else:
         header, position = decode_prefix(ResponseHeader, response_header_version(key, version), frame, 0)
         if header.correlation_id != correlation_id:

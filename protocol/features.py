@@ -186,7 +186,8 @@ class Feature(NamedTuple):
     needs_metadata_version: Mapping[int, MetadataVersion] = {}
 
     def default_level(self, metadata_version: MetadataVersion) -> int:
-        """Returns the level that a fresh cluster of this release finalizes. It is Kafka's, as far as that is served."""
+        """Returns the level that a new cluster of this release finalizes: Kafka's default, capped at the served
+        level."""
         levels = [level for level, since in self.bootstrap.items() if metadata_version >= since]
         return min(max(levels, default=0), self.served)
 

@@ -1,10 +1,10 @@
-"""What a field of a message is on the wire: the second half of its annotation.
+"""The wire types of message fields, which are the second half of their annotations.
 
     committed_leader_epoch: Annotated[int, Int32("6+", ignorable=True)] = -1
 
-says: an int32 from version 6 on; a version that lacks the field drops it silently, whatever its value. The words are
-those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written as there:
-"0+", "2-7", "4", "none".
+This means an int32 from version 6 on; a version that lacks the field drops it silently, whatever its value. The terms
+are those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written as
+there: "0+", "2-7", "4", "none".
 """
 
 from __future__ import annotations

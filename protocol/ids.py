@@ -1,8 +1,8 @@
 """Identities that travel in requests, records and file names.
 
-Topic ids, directory ids, incarnation ids and cluster ids are 16 raw bytes here, exactly as they lie on the wire;
-Kafka's text form (URL-safe base64 without padding, 22 characters) appears only in files and messages for people. The
-two reserved ids are those of `org.apache.kafka.common.Uuid`.
+Topic ids, directory ids, incarnation ids and cluster ids are 16 raw bytes here, as on the wire; Kafka's text form
+(URL-safe base64 without padding, 22 characters) appears only in files and messages for people. The two reserved ids are
+those of `org.apache.kafka.common.Uuid`.
 """
 
 from __future__ import annotations
@@ -74,9 +74,9 @@ def uuid_from_string(text: str) -> Uuid:
 
 
 def derived_id(*of: object) -> Uuid:
-    """Returns an id that is the same for the same things, and else as good as drawn."""
+    """Returns a deterministic id for the inputs that otherwise looks random."""
     raw = bytearray(hashlib.sha256(repr(of).encode()).digest()[:16])
-    raw[6] = raw[6] & 0x0F | 0x80  # version 8 of RFC 9562: made by a rule of our own
+    raw[6] = raw[6] & 0x0F | 0x80  # UUID version 8 (custom) of RFC 9562
     raw[8] = raw[8] & 0x3F | 0x80
     raw[0] &= 0x7F  # its text form must not begin with a dash
     return Uuid(bytes(raw))

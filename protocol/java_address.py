@@ -1,4 +1,4 @@
-"""Addresses as Java writes them: in answers about groups, in the log of groups, in ACLs."""
+"""Formats addresses as Java does, for group responses, group records and ACLs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ipaddress import IPv6Address, ip_address
 
 @lru_cache(maxsize=1000)
 def java_address(host: str) -> str:
-    """Returns an address with, for IPv6, all eight numbers. What is no address stays as it is."""
+    """Returns the address, with all eight groups for IPv6. Other text is returned unchanged."""
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:

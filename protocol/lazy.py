@@ -1,4 +1,4 @@
-"""Message classes by key, imported when first asked for: a node pays only for the messages it meets."""
+"""Message classes by key, imported on first use so that a node loads only the ones it needs."""
 
 from __future__ import annotations
 

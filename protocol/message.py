@@ -1,6 +1,7 @@
-"""The base of all messages, and their kinds: what annotations are written with, and what compiling them needs.
+"""The base class of all messages, their specs, and the types of their codecs.
 
-`protocol.schema` tells how a message is declared, and encodes and decodes it."""
+`protocol.schema` explains how to declare a message, and encodes and decodes it.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from protocol.fields import Versions
 from protocol.wire import Buffer
 
 RecordBytes: TypeAlias = Buffer | Sequence[Buffer] | None
-"""What a records field holds: a view after decoding; for encoding also a sequence of pieces that follow one another."""
+"""The value of a records field: a view after decoding, or also a sequence of buffers for encoding."""
 
 Kind: TypeAlias = Literal["request", "response", "header", "data", "metadata", "coordinator-key", "coordinator-value"]
 
@@ -23,11 +24,11 @@ class EncodeError(ValueError):
 
 
 class UnsupportedVersionError(EncodeError):
-    """The message has no such version, or a field holds what the version has no place for."""
+    """The message has no such version, or the version cannot carry a field's value."""
 
 
 class MessageSpec:
-    """What is known of a message as a whole. `name` is its class's name."""
+    """The properties of a message as a whole. `name` is its class name."""
 
     __slots__ = ("flexible", "key", "kind", "latest_unstable", "listeners", "name", "versions")
 
@@ -90,7 +91,7 @@ class Message(msgspec.Struct, kw_only=True, gc=False):
     """Base of every message and of every struct inside one.
 
     Build messages by keyword; only generated code passes fields by position. `gc=False`: messages are trees, so
-    counting references is enough. `unknown_tagged_fields` keeps what a newer peer sent, and is sent on.
+    counting references is enough. `unknown_tagged_fields` keeps a newer peer's fields, which are encoded again.
     """
 
     SPEC: ClassVar[MessageSpec]
@@ -102,13 +103,13 @@ Encoder: TypeAlias = Callable[[Any, list[Buffer], list[int]], None]
 """`encoder(message, parts, cuts)` appends to both lists: `cuts` are the indexes of parts that are better not copied."""
 
 EncoderInSteps: TypeAlias = Callable[[Any, list[Buffer], list[int]], Iterator[None]]
-"""The same with a pause at each element of a list, for messages that take long."""
+"""Like `Encoder`, but yields after each list element, for large messages."""
 
 
 class Decoder(NamedTuple):
     function: Callable[[Any, int], tuple[Any, int]]
-    wants_view: bool  # of data with records in it; all else is faster from bytes
+    wants_view: bool  # for data with records; other data decodes faster from bytes
 
 
 DecoderInSteps: TypeAlias = Callable[[Any, int], Generator[None, None, tuple[Any, int]]]
-"""As the function of a `Decoder`, with a pause at each element of a list."""
+"""Like a `Decoder`'s function, but yields after each list element."""

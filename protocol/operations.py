@@ -1,4 +1,4 @@
-"""The operations that there are on each kind of resource, and the bit fields in which answers tell them (KIP-430).
+"""The operations of each resource type, and their bit fields in responses (KIP-430).
 
 Bit n stands for the operation with the number n. Counterpart: AclEntry.supportedOperations.
 """
@@ -44,5 +44,5 @@ OPERATIONS: Final = {
 ALL_OPERATIONS: Final = {
     resource: sum(1 << operation for operation in operations) for resource, operations in OPERATIONS.items()
 }
-"""What everybody may do where there is no authorizer."""
+"""The authorized operations when there is no authorizer."""
 NOT_REQUESTED: Final = -(2**31)

@@ -3,8 +3,8 @@
     {"leaderId":1,"leaderEpoch":4,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}
 
 Version 1 goes with KRaft version 1 (KIP-853); version 0 has `clusterId`, `appliedOffset` and `currentVoters` in place
-of the directory id. Kafka's counterpart is `FileQuorumStateStore`. This module knows bytes only; who writes the file
-has to sync it before acting on it.
+of the directory id. Kafka's counterpart is `FileQuorumStateStore`. This module only encodes and decodes; the writer
+must sync the file before acting on it.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def decode_quorum_state(data: bytes) -> tuple[QuorumStateData, int]:
     """The state and the version it was written in; DecodeError when the file holds anything else."""
     try:
         fields = json.loads(data)
-    except ValueError:  # no JSON, or no UTF-8
+    except ValueError:  # invalid JSON or UTF-8
         raise DecodeError("quorum-state holds no JSON") from None
     except RecursionError:
         raise DecodeError("quorum-state holds JSON that is nested too deeply") from None

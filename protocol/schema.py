@@ -11,10 +11,10 @@ and Kafka's defaults, so that a caller builds a message by keyword from the fiel
 message are classes nested in it, one level deep, under Kafka's names.
 
 Nothing is compiled at import. The first use of a (class, version) resolves the annotations and generates two functions
-of plain Python (`protocol.encoder`, `protocol.decoder`), kept for good. Decoding bytes of any kind yields a message or
-a DecodeError; it never sets memory aside that the data does not cover. Encoding what a version cannot carry is an error
-of the caller: EncodeError. Kafka's counterpart is its message generator (`org.apache.kafka.message`); KIP-482 brought
-flexible versions.
+of plain Python (`protocol.encoder`, `protocol.decoder`), which are cached. Decoding bytes of any kind yields a message
+or a DecodeError; it never allocates memory that the data does not justify. Encoding what a version cannot carry is an
+error of the caller: EncodeError. Kafka's counterpart is its message generator (`org.apache.kafka.message`); KIP-482
+brought flexible versions.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ M = TypeVar("M", bound=Message)
 
 
 JOINED_AT_ONCE: Final = 1000
-"""Of how many pieces a long message is joined in one step: it may have hundreds of thousands."""
+"""The number of pieces joined per step; a long message may have hundreds of thousands."""
 
 _encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
 _decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
@@ -159,7 +159,7 @@ def encode_parts(message: Message, version: int) -> list[Buffer]:
 
 
 def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
-    """What an encoder made of a message, with as few parts as there can be around those that are not copied."""
+    """Joins an encoder's output into as few parts as possible, without copying the parts in `cuts`."""
     if not cuts:
         return [b"".join(parts)]
     joined: list[Buffer] = []
@@ -175,8 +175,8 @@ def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
 
 
 def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact: bool = False) -> M:
-    """The message that begins at `position`. What follows it is ignored, as Kafka does for requests and responses;
-    with `exact` it is a DecodeError, as Kafka's metadata records have it."""
+    """Returns the message at `position`. Trailing bytes are ignored, as Kafka does for requests and responses. With
+    `exact` they raise DecodeError, as for Kafka's metadata records."""
     message, end = decode_prefix(cls, version, data, position)
     if exact and end != len(data):
         raise DecodeError(f"{len(data) - end} bytes follow a {cls.__name__} of version {version}")
@@ -199,7 +199,7 @@ def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tu
 
 
 def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iterator[None]:
-    """Adds the encoded message to `parts`, with a pause at each element of a list. For long messages."""
+    """Adds the encoded message to `parts`, yielding after each list element. For large messages."""
     cls = type(message)
     encoder = _encoders_in_steps.get((cls, version))
     if encoder is None:
@@ -217,7 +217,7 @@ def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iter
 
 
 def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0) -> Generator[None, None, M]:
-    """Returns the message that begins at `position`, with a pause at each element of a list. For long messages."""
+    """Returns the message at `position`, yielding after each list element. For large messages."""
     decoder = _decoders_in_steps.get((cls, version))
     if decoder is None:
         _check_version(cls, version)

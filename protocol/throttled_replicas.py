@@ -1,8 +1,8 @@
-"""The settings by which the copies of a reassignment are throttled, and how its own are told from a user's.
+"""The replication throttle settings of a reassignment, and how they are distinguished from a user's.
 
-A broker has rates, and a topic the lists of the replicas that they hold for, as PARTITION:BROKER. `barnabas cluster
-reassign` adds a pair that names no broker: such lists go with the reassignment, and with them the rates of the brokers
-that they name.
+A broker has the rates, and a topic has the lists of throttled replicas, as PARTITION:BROKER. `barnabas cluster
+reassign` adds a marker pair that names no broker. Marked lists are removed when the reassignment ends, along with the
+rates of the brokers that they name.
 """
 
 from __future__ import annotations
@@ -34,6 +34,6 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def brokers(self) -> set[int]:
-        """The brokers that are named; none where the lists hold for all."""
+        """The listed brokers; empty if the lists apply to all."""
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
         return {int(broker) for broker in named if broker.isdecimal()}

@@ -1,8 +1,8 @@
-"""Which names a topic may have.
+"""Validates topic names.
 
 '.' and '_' look the same in metric names, so two topics whose names differ only there may not both exist. Nor may
 `orders` and `Orders` where the file system ignores letter case, as on most Macs: their logs would share folders. Kafka
-lets them. Counterpart: Topic.
+allows that. Counterpart: Topic.
 """
 
 from __future__ import annotations

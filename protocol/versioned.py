@@ -1,6 +1,5 @@
-"""Messages that stand behind an int16 with their version: members' subscriptions and assignments inside group requests,
-principals inside Envelope, values of end-of-transaction markers, producer snapshots.
-"""
+"""Messages with an int16 version prefix: members' subscriptions and assignments inside group requests, principals
+inside Envelope, values of end-of-transaction markers, producer snapshots."""
 
 from __future__ import annotations
 

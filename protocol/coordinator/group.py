@@ -1,4 +1,4 @@
-"""Records of `__consumer_offsets`: positions, classic groups, and consumer groups (KIP-848).
+"""Records of `__consumer_offsets`: committed offsets, classic groups, and consumer groups (KIP-848).
 
 Both kinds of LegacyOffsetCommit and OffsetCommit keys name the same thing; the values written today are
 OffsetCommitValue.

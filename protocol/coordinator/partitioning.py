@@ -1,5 +1,5 @@
-"""Places the ids of groups, members and transactions as Kafka does, by Java's hash of the string: in a partition of an
-internal topic, and in the order of an answer."""
+"""Hashes group, member and transactional ids with Java's string hash, as Kafka does, to choose a partition of an
+internal topic and to order responses."""
 
 from __future__ import annotations
 

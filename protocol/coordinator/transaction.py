@@ -1,4 +1,4 @@
-"""Records of `__transaction_state`: one key a transactional id (KIP-98; version 1 of the value with KIP-890)."""
+"""Records of `__transaction_state`: one key per transactional id (KIP-98; version 1 of the value with KIP-890)."""
 
 from __future__ import annotations
 

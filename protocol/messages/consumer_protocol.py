@@ -1,8 +1,4 @@
-"""What members of a classic group of protocol type "consumer" tell one another through the coordinator.
-
-On the wire each stands behind an int16 with its version, inside the `metadata` and `assignment` bytes of JoinGroup and
-SyncGroup. The broker reads the subscription only to know which topics a group uses (and to move groups to KIP-848).
-"""
+"""The subscriptions and assignments that members of a classic "consumer" group exchange through the coordinator."""
 
 from __future__ import annotations
 

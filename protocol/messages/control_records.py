@@ -1,9 +1,4 @@
-"""Values and keys of control records: what brokers and KRaft itself write into logs.
-
-The key of a control record is an int16 version and an int16 type. Values: the end of a transaction (an int16 version
-comes first), and for KRaft (these hold their version as their first field) leader changes (KIP-595), the frame of
-snapshots (KIP-630), and the voter set with its KRaft version (KIP-853).
-"""
+"""The keys and values of control records, which brokers and KRaft write into logs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The principal inside an Envelope request (KIP-590), behind an int16 with its version."""
+"""The principal inside an Envelope request (KIP-590), with an int16 version prefix."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""OffsetCommit (API key 8): store a group's positions.
+"""OffsetCommit (API key 8): commit a group's offsets.
 
 From version 9 also for the consumer protocol (KIP-848), topic ids from 10.
 """

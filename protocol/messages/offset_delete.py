@@ -1,4 +1,4 @@
-"""OffsetDelete (API key 47): delete stored positions of a group (KIP-496)."""
+"""OffsetDelete (API key 47): delete committed offsets of a group (KIP-496)."""
 
 from __future__ import annotations
 

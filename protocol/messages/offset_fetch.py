@@ -1,4 +1,4 @@
-"""OffsetFetch (API key 9): a group's stored positions; several groups in one request since version 8 (KIP-709)."""
+"""OffsetFetch (API key 9): a group's committed offsets; several groups in one request since version 8 (KIP-709)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a KRaft replica must not forget: the file `quorum-state`, see `protocol.quorum_state` for its JSON."""
+"""The durable state of a KRaft replica: the file `quorum-state`. See `protocol.quorum_state` for its JSON."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TxnOffsetCommit (API key 28): store a group's positions as part of a transaction."""
+"""TxnOffsetCommit (API key 28): commit a group's offsets as part of a transaction."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metadata records that steer the log itself.
+"""Metadata records that control the log itself.
 
 Transactions of several batches (KIP-868), no-ops, the migration state.
 """

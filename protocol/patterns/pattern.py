@@ -1,8 +1,7 @@
-"""Matches regular expressions of clients, in time that is proportional to the length of the text.
+"""Matches clients' regular expressions in linear time.
 
-Python's own engine tries alternatives one after the other, which takes for ever with a pattern such as `(a+)+b`, and
-nothing else runs in this process meanwhile. Here a pattern becomes an automaton (Thompson's), whose states are followed
-all at once. Sets of states that have been met are remembered, so most characters cost one look into a table.
+Python's engine backtracks, so a pattern such as `(a+)+b` would block the process indefinitely. Here a pattern becomes a
+Thompson NFA whose states are followed in parallel. State sets are cached, so most characters cost one table lookup.
 
 Counterparts: java.util.regex.Pattern, as ListTransactions uses it, and com.google.re2j.Pattern.
 """
@@ -20,7 +19,7 @@ KNOWN_STEPS_MAX: Final = 1000
 
 _Condition: TypeAlias = "Chars | Anchor | None"
 _Steps: TypeAlias = dict[tuple[frozenset[int], str], frozenset[int]]
-"""The states that follow on some states by a character."""
+"""The cached transitions: (states, character) to states."""
 
 
 class _Builder:
@@ -85,13 +84,13 @@ class Pattern:
         builder = _Builder()
         start = builder.state()
         self._end = builder.add(node, start)
-        # No edge leads from these two. They say what lies before the next character.
+        # These two states have no edges. They record the context before the next character.
         self._at_start, self._after_word = builder.state(), builder.state()
         self._edges = builder.edges
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The steps of earlier texts. One that is taken again moves to the others."""
+        """The previous generation of the cache. An entry that is used again moves to the current one."""
         self._is_final: dict[frozenset[int], bool] = {}
 
     def fullmatch(self, text: str) -> bool:
@@ -137,8 +136,7 @@ class Pattern:
         return is_final
 
     def _closure(self, states: frozenset[int], char: str) -> set[int]:
-        """Returns the states with all those that are reached from them before the next character, which is empty at
-        the end."""
+        """Returns the epsilon closure of the states before `char`, which is empty at the end of the text."""
         is_word_edge = (self._after_word in states) != _is_word(char)
         passable = {None, Anchor.WORD_EDGE if is_word_edge else Anchor.NO_WORD_EDGE}
         if self._at_start in states:
@@ -160,7 +158,7 @@ def _is_word(char: str) -> bool:
 
 
 def compile_pattern(text: str) -> Pattern:
-    """Compiles a pattern. Raises PatternError if it is no regular expression, or none that is supported."""
+    """Compiles a pattern. Raises PatternError if it is invalid or unsupported."""
     if len(text) > PATTERN_LENGTH_MAX:
         raise PatternError(f"the pattern is longer than {PATTERN_LENGTH_MAX} characters")
     return Pattern(JavaParser(text).parse())

@@ -31,7 +31,7 @@ from protocol.patterns.syntax import (
 )
 
 LENGTH_MAX: Final = 0x7FFF
-"""That of strings in Kafka's requests. Some subscriptions list their topics, each after a `|`."""
+"""The limit of strings in Kafka's requests. Some subscriptions list all their topics, separated by `|`."""
 REPEAT_MAX: Final = 1000
 
 _REPETITION: Final = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]*)(,(0|[1-9][0-9]*)?)?\})\??")
@@ -72,7 +72,7 @@ Ugaritic Unknown Vai Yi
 
 
 def compile_re2(text: str) -> Pattern:
-    """Compiles a regular expression. Raises PatternError with the cause if it is none."""
+    """Compiles a regular expression. Raises PatternError if it is invalid."""
     if len(text) > LENGTH_MAX:
         raise PatternError(f"longer than {LENGTH_MAX} characters")
     return Pattern(_Parser(text).parse())

@@ -1,4 +1,4 @@
-"""Describes regular expressions as trees, and has what the parsers of both languages share."""
+"""The syntax tree of regular expressions, and the base class of both parsers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Ranges: TypeAlias = tuple[tuple[int, int], ...]
 
 
 class PatternError(ValueError):
-    """Says what is wrong with a pattern."""
+    """A pattern is invalid or unsupported."""
 
 
 class Chars(NamedTuple):

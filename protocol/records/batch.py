@@ -157,7 +157,7 @@ class RecordBatch:
         return (self.base_sequence + self.last_offset_delta) & SEQUENCE_MAX
 
     def is_valid_crc(self) -> bool:
-        # The GIL is kept: 5 µs a 128 KB batch are less than getting it back may cost.
+        # Keep the GIL: 5 µs per 128 KB batch is less than reacquiring it may cost.
         return crc32c(self.buffer[ATTRIBUTES_POSITION:], 0, 0) == self.crc
 
     def payload(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Buffer:
@@ -198,15 +198,15 @@ class RecordBatch:
 
 
 def int64(value: int) -> int:
-    """What 64-bit addition makes of a sum, for logs that hold such timestamps; validation lets none in."""
+    """Wraps a sum to 64 bits, for logs that contain such timestamps. Validation rejects new ones."""
     return value if -(2**63) <= value < 2**63 else (value + 2**63) % 2**64 - 2**63
 
 
 def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[RecordBatch]:
     """The batches of a buffer in order.
 
-    A size or magic that cannot be, or bytes after the last whole batch, are a DecodeError; with `partial_tail` an
-    incomplete last batch ends the iteration instead, as it does in fetched data and in Kafka's MemoryRecords.
+    An invalid size or magic, or bytes after the last whole batch, are a DecodeError; with `partial_tail` an incomplete
+    last batch ends the iteration instead, as it does in fetched data and in Kafka's MemoryRecords.
     """
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
     position, end = 0, len(view)
@@ -222,7 +222,7 @@ def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[Reco
 
 def read_batch(view: memoryview, position: int, end: int) -> RecordBatch | None:
     """Returns the batch at `position`, or None if it is not whole before `end`. Raises DecodeError if its size or magic
-    cannot be."""
+    is invalid."""
     if end - position < CRC_POSITION:
         _check_partial(view, position, end)
         return None
@@ -234,7 +234,7 @@ def read_batch(view: memoryview, position: int, end: int) -> RecordBatch | None:
     if batch_end > end:
         return None
     if magic < CURRENT_MAGIC:
-        from protocol.records.legacy import LegacyRecordBatch  # rare, and a subclass of what is defined here
+        from protocol.records.legacy import LegacyRecordBatch  # rare, and it imports this module
 
         return LegacyRecordBatch(view[position:batch_end], position)
     if batch_end - position < HEADER_BYTES:

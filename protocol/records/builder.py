@@ -1,9 +1,9 @@
 """Writing record batches: for the coordinators, the metadata log, the cleaner and tests.
 
 A RecordsBuilder collects encoded records and seals them under one header; offsets rise, by one unless told otherwise,
-and the base timestamp is that of the first record, as Kafka's clients write it. A broker that stores what a producer
-built does not come here: it writes the producer's bytes. Kafka's counterpart: MemoryRecordsBuilder, and for the batches
-of one control record MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
+and the base timestamp is that of the first record, as Kafka's clients write it. Producers' batches are stored as they
+are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and for the batches of one control record
+MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from protocol.records.record import NO_SEQUENCE, NO_TIMESTAMP, Header, Record, e
 from protocol.wire import Buffer
 
 PREFIX: Final = Struct(">qiibI")
-"""Base offset, batch length, leader epoch, magic and CRC: what the CRC does not cover."""
+"""Base offset, batch length, leader epoch, magic and CRC: the fields that the CRC does not cover."""
 COVERED: Final = Struct(">hiqqqhii")
 """The rest of the header, from the attributes on."""
 
@@ -110,7 +110,7 @@ class RecordsBuilder:
         *,
         offset: int | None = None,
     ) -> int:
-        """Add a record at the next offset, or at a given one beyond the last; returns its offset."""
+        """Adds a record at the next offset, or at a given later one, and returns its offset."""
         if offset is None:
             offset = self.last_offset + 1
         assert offset > self.last_offset, f"offset {offset} after {self.last_offset}"

@@ -1,12 +1,12 @@
 """Compression of record batches: gzip, snappy, lz4 and zstd, within limits.
 
-Owns the bytes between a batch header and its records when the batch is compressed. Output is what Kafka's
-Compression.wrapForOutput writes (snappy in the xerial stream format, lz4 as one frame of independent 64 KB blocks), and
-input is whatever Kafka's wrapForInput accepts, no more: data that Java consumers could not read must not enter a log.
-Every decompressor works in bounded space and time: `max_bytes` limits the output before it is allocated, and the number
-of blocks, chunks and members is limited by the size of the input. Anything malformed is a DecodeError. Libraries
-are imported when their codec is first met: most nodes meet one or two. Kafka's counterpart:
-org.apache.kafka.common.compress; KIP-110 (zstd), KIP-390 (levels).
+Owns the bytes between a batch header and its records when the batch is compressed. Output matches Kafka's
+Compression.wrapForOutput (snappy in the xerial stream format, lz4 as one frame of independent 64 KB blocks), and input
+is accepted only if Kafka's wrapForInput accepts it: data that Java consumers could not read must not enter a log. Every
+decompressor works in bounded space and time: `max_bytes` limits the output before it is allocated, and the number of
+blocks, chunks and members is limited by the size of the input. Anything malformed is a DecodeError. Libraries are
+imported on first use, since most nodes need only one or two. Kafka's counterpart: org.apache.kafka.common.compress;
+KIP-110 (zstd), KIP-390 (levels).
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ class CompressionType(IntEnum):
 
 
 DEFAULT_LEVELS: Final = {CompressionType.GZIP: -1, CompressionType.LZ4: 9, CompressionType.ZSTD: 3}
-"""The levels of compression.gzip.level, compression.lz4.level and compression.zstd.level when nobody sets them."""
+"""The defaults of compression.gzip.level, compression.lz4.level and compression.zstd.level."""
 
 DEFAULT_MAX_DECOMPRESSED_BYTES: Final = 64 * 1024 * 1024
-"""Enough for a batch of max.message.bytes that compressed to a sixtieth; a bomb of it still costs only tens of ms."""
+"""Enough for a batch of max.message.bytes at a ratio of 60, while a decompression bomb costs only tens of ms."""
 
 _U32_LE = Struct("<I")
 _U32_BE = Struct(">I")
@@ -51,12 +51,13 @@ _GZIP_MEMBERS_MAX: Final = 64
 
 
 def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
-    """Compress the records section of a batch; `level` None is Kafka's default for the codec."""
+    """Compresses the records section of a batch. A `level` of None means Kafka's default for the codec."""
     return _COMPRESSORS[codec](data, level)
 
 
 def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> bytes:
-    """Decompress a records section; DecodeError if it is malformed, unknown or would exceed `max_bytes`."""
+    """Decompresses a records section. Raises DecodeError if it is malformed, of an unknown codec, or exceeds
+    `max_bytes`."""
     decompressor = _DECOMPRESSORS.get(codec)
     if decompressor is None:
         raise DecodeError(f"unknown compression type {codec}")
@@ -64,7 +65,7 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESS
 
 
 class DecompressionLimitError(DecodeError):
-    """The data may be sound, but is beyond the limit."""
+    """The data may be valid, but decompresses to more than the limit."""
 
 
 def _too_large(codec: str, max_bytes: int) -> DecodeError:
@@ -89,7 +90,7 @@ def _decompress_none(data: Buffer, max_bytes: int) -> bytes:
     return bytes(data)
 
 
-# gzip: one or more members; what follows the last member and is not one is ignored, as java.util.zip does
+# gzip: one or more members; trailing garbage is ignored, as in java.util.zip
 
 
 def _compress_gzip(data: Buffer, level: int | None) -> bytes:
@@ -186,7 +187,7 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
 
 
 def _snappy_size(chunk: memoryview) -> int:
-    """The size a raw block declares, believed only if its bytes could produce as much: a copy makes 64 of 3."""
+    """Returns a raw block's declared size if it is plausible: a 3-byte copy produces at most 64 bytes."""
     size = shift = 0
     for byte in chunk[:5]:
         size |= (byte & 0x7F) << shift
@@ -200,7 +201,7 @@ def _snappy_size(chunk: memoryview) -> int:
     return size
 
 
-# lz4: one frame of independent blocks; what follows the frame is ignored, linked blocks are refused, as Kafka does
+# lz4: one frame of independent blocks; as in Kafka, trailing data is ignored and linked blocks are rejected
 
 
 @cache
@@ -267,8 +268,8 @@ def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: in
 
 
 def with_lz4_header_checksum(data: Buffer) -> bytes:
-    """Return an lz4 frame with the right checksum in its header. In messages of format 0 Kafka takes any, because its
-    clients computed another one (KAFKA-3160)."""
+    """Returns an lz4 frame with a correct header checksum. Kafka ignores that checksum in message format 0, because its
+    clients computed it wrongly (KAFKA-3160)."""
     import xxhash
 
     view = memoryview(data)
@@ -279,7 +280,7 @@ def with_lz4_header_checksum(data: Buffer) -> bytes:
 
 
 def _lz4_frame(view: memoryview) -> tuple[int, int]:
-    """Where the frame ends, and at most how many bytes it holds; refuses what Kafka's reader refuses."""
+    """Returns the frame's end and its maximum decompressed size. It rejects the same frames as Kafka's reader."""
     if len(view) < 7 or _U32_LE.unpack_from(view)[0] != _LZ4_MAGIC:
         raise DecodeError("not an lz4 frame")
     flags, descriptor = view[4], view[5]
@@ -320,7 +321,7 @@ def _decompress_zstd(data: Buffer, max_bytes: int) -> bytes:
     output: list[bytes] = []
     room = max_bytes
     position, end = 0, len(view)
-    # What repeats itself takes four bytes for a whole block.
+    # A run-length block takes only four bytes.
     blocks_left = _blocks_max(end) + max_bytes // _ZSTD_BLOCK_BYTES_MAX
     while position < end:
         frame_end, size_max, blocks_left = _zstd_frame(view, position, blocks_left, room)
@@ -351,7 +352,7 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
 
 
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
-    """Walk one frame's block headers: (its end, at most how many bytes it holds or -1 if skippable, blocks left)."""
+    """Walks one frame's block headers. Returns (end, maximum size or -1 if skippable, blocks left)."""
     end = len(view)
     if end - start < 8:
         raise DecodeError("zstd data ends too early")

@@ -46,7 +46,7 @@ def encode_control_key(record_type: ControlRecordType) -> bytes:
 
 def decode_control_key(key: bytes | None) -> ControlRecordType:
     """Returns the record's type, which is UNKNOWN for one that is newer than this software. Raises DecodeError if this
-    is no control record's key."""
+    is not a control record's key."""
     if key is None or len(key) < _KEY.size:
         raise DecodeError("the key of a control record has 4 bytes")
     version, number = _KEY.unpack_from(key)

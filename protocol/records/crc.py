@@ -26,4 +26,4 @@ def _load() -> Any:
 
 
 crc32c: Final[Callable[..., int]] = _load().crc32c
-"""(data, checksum of what comes before it) -> checksum"""
+"""(data, checksum of the preceding data) -> checksum"""

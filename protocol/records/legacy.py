@@ -43,8 +43,8 @@ _FIELDS_POSITIONS: Final = (18, 26)
 
 
 class LegacyRecordBatch(RecordBatch):
-    """One message, or a wrapper, with the interface of a batch. What the old formats do not have is as if there were
-    none of it."""
+    """One message, or a wrapper, with the interface of a batch. Fields that the old formats lack have their null
+    values."""
 
     __slots__ = ()
 
@@ -69,7 +69,7 @@ class LegacyRecordBatch(RecordBatch):
         try:
             offsets = [record.offset for record in self.records()]
         except DecodeError:
-            # It is still a range of bytes with an offset; whoever needs its records meets the error.
+            # It still has a size and an offset; reading its records raises the error.
             return
         self.base_offset, self.last_offset_delta = offsets[0], last_offset - offsets[0]
         self.records_count = len(offsets)

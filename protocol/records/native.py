@@ -1,7 +1,7 @@
-"""The compiled helper; None where there is none that fits this Python and these sources.
+"""The C extension; None if there is no build that matches this Python and these sources.
 
-It lies beside its source in a checkout, where it may have been built long ago, or for another Python. Then the pure
-twins of its functions serve, as where there is no compiler.
+In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, as
+they are without a compiler.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 EDITION: Final = 1
-"""Goes up, here and in _native.c, when a function of the helper changes or is added."""
+"""Increase this, here and in _native.c, when a function of the extension is changed or added."""
 
 MISSING: Final = (
     "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C "

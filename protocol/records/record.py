@@ -5,8 +5,8 @@
     | { key_length varint | key | value_length varint | value }*
 
 A length of -1 means null. Reading is strict: every length must fit into the record that holds it, the record into its
-payload, and the last record must end where the payload does, or it is a DecodeError. The loop over records has a
-compiled twin (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
+payload, and the last record must end where the payload does, or it is a DecodeError. The loop over records also has a C
+version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
 """
 
 from __future__ import annotations

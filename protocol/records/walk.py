@@ -1,12 +1,12 @@
-"""The walk over the records of a batch that is about to enter the log, without making objects of them.
+"""Validates the records of a batch before an append, without creating record objects.
 
-`walk_records` checks what a broker answers for: that exactly `count` records fill the payload, every length within the
-one around it, offset deltas 0, 1, 2, ..., timestamps that fit 64 bits. It reports the largest timestamp and the records
-that break a rule of the topic (no key, timestamp out of range), which fail a batch one by one in the response. A broken
-structure is a MalformedRecords, a DecodeError. `decode_records` makes the objects.
+`walk_records` checks that exactly `count` records fill the payload, that nested lengths fit, that offset deltas are 0,
+1, 2, ..., and that timestamps fit in 64 bits. It returns the largest timestamp and the records that break a topic rule
+(no key, timestamp out of range), which the response lists individually. A broken structure raises
+MalformedRecordsError. `decode_records` creates the objects.
 
-Both exist twice: compiled in _native.c and pure here and in record.py, equal on every input, good or bad. The compiled
-one is used where it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
+Both exist in C (_native.c) and in Python (here and in record.py), with equal results for every input. The C version is
+used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ INT64_MAX: Final = 2**63 - 1
 NO_KEY: Final = 1
 TIMESTAMP_OUT_OF_RANGE: Final = 2
 
-# Faults of the structure, and the texts to tell them; the numbers are shared with _native.c.
+# Structural faults and their messages. The numbers are shared with _native.c.
 SOUND: Final = 0
 BAD_LENGTH: Final = 1
 BAD_FIELD: Final = 2
@@ -58,7 +58,7 @@ _NO_FAULTS: Final[Sequence[RecordFault]] = ()
 
 
 class MalformedRecordsError(DecodeError):
-    """The records of a batch are not what its header says."""
+    """The records of a batch do not match its header."""
 
     def __init__(self, fault: int, index: int) -> None:
         super().__init__(f"record {index} of the batch is invalid: {FAULT_TEXTS[fault]}")
@@ -96,13 +96,13 @@ def walk_pure(
     require_key: bool,
     faults_max: int,
 ) -> tuple[int, int, int, list[tuple[int, int, int]] | None]:
-    """(fault, index of the record that has it, largest timestamp, broken rules or None); what _native.walk is too."""
+    """Returns (fault, index of the faulty record, largest timestamp, broken rules or None), like _native.walk."""
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []
     data = bytes(payload)
     size = len(data)
     position = 0
-    # Records with short varints and no headers, most of all there are, take the short way if no sum can overflow.
+    # Most records have short varints and no headers. They take the fast path if no sum can overflow.
     short_way = INT64_MIN + 2**32 < base_timestamp < INT64_MAX - 2**32
     for index in range(count):
         record = _walk_plain_record(data, position, index) if short_way else None
@@ -131,9 +131,9 @@ def walk_pure(
 
 
 def _walk_plain_record(data: bytes, position: int, index: int) -> tuple[int, bool, int] | None:
-    """(timestamp delta, has a key, next position) of a sound record, None if only the long way can tell.
+    """Returns (timestamp delta, has a key, next position) of a valid record, or None if it needs the general path.
 
-    Nothing is checked on the way: the fields must end exactly where the length says, so all that was read lies within.
+    Only the end is checked: if the fields end exactly where the length says, every read was within the record.
     """
     try:
         length = data[position]
@@ -241,7 +241,7 @@ def _varint(data: bytes, position: int, end: int, bits: int) -> tuple[int, int]:
 
 
 def _skip_nullable(data: bytes, position: int, end: int) -> tuple[int, int]:
-    """(length or -1 for null, position behind the bytes or -1)"""
+    """(length or -1 for null, position after the bytes or -1)"""
     length, position = _varint(data, position, end, 32)
     if position < 0 or length < -1 or length > end - position:
         return -1, -1
@@ -254,11 +254,11 @@ def decode_records(payload: Buffer, count: int) -> list[RawRecord]:
         return decode_records_pure(payload, count)
     records = _native.decode(payload, count)
     if records is None:
-        # Malformed: the pure twin fails on it too, and says where.
+        # Malformed: the Python version fails too, and says where.
         return decode_records_pure(payload, count)
     return records
 
 
 NATIVE: Final = _native is not None
 walk: Final = walk_pure if _native is None else _native.walk
-"""As `walk_pure` tells; `walk_records` makes an exception and objects of it."""
+"""See `walk_pure`. `walk_records` converts its result to an exception or objects."""

@@ -1,7 +1,7 @@
 """OAUTHBEARER's messages: the client's token, and the server's refusal (RFC 7628, KIP-255, KIP-342).
 
     client  n,a=alice,^Aauth=Bearer TOKEN^Akey=value^A^A
-    server  nothing, or {"status":"invalid_token"}, which the client answers with ^A
+    server  nothing, or {"status":"invalid_token"}, which the client acknowledges with ^A
 
 Counterpart: OAuthBearerClientInitialResponse, OAuthBearerSaslServer.
 """
@@ -16,7 +16,7 @@ from protocol.errors import DecodeError
 
 SEPARATOR: Final = "\x01"
 ACKNOWLEDGED_REFUSAL: Final = b"\x01"
-"""What a client sends when it has read that its token was refused."""
+"""The client's acknowledgement of a rejected token."""
 
 _SASL_NAME: Final = r"(?:[\x01-\x2b\x2d-\x3c\x3e-\x7f]|=2C|=3D)+"
 _KEY: Final = r"[A-Za-z]+"

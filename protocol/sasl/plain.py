@@ -1,4 +1,4 @@
-"""PLAIN's one message: who one wants to be, who one is, and the password, with a NUL between (RFC 4616).
+"""PLAIN's one message: authorization id, user name and password, separated by NUL (RFC 4616).
 
 Counterpart: PlainSaslServer, PlainSaslClient.
 """
@@ -24,7 +24,7 @@ def encode_plain(name: str, password: str) -> bytes:
 
 
 def decode_plain(data: bytes) -> PlainMessage:
-    # As in Kafka, bytes that are no UTF-8 make a password that fits nobody.
+    # As in Kafka, invalid UTF-8 yields a password that matches no user.
     parts = data.decode("utf-8", "replace").split("\0")
     if len(parts) != 3:
         raise DecodeError(f"a PLAIN message has 3 parts, and this one {len(parts)}")

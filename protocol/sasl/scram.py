@@ -24,8 +24,8 @@ MIN_ITERATIONS: Final = 4096
 MAX_ITERATIONS: Final = 16384
 """Kafka's bound for what its clients may store."""
 MAX_ITERATIONS_OF_OTHERS: Final = 1_000_000
-"""What a client lets a server ask for. ZooKeeper knew no bound, so there are users above Kafka's; a false server must
-not keep a client busy for ever all the same."""
+"""The most that a client accepts from a server. ZooKeeper had no limit, so some users exceed Kafka's; but a malicious
+server must not keep a client busy indefinitely."""
 TOKEN_AUTH: Final = "tokenauth"
 
 _SASL_NAME: Final = r"(?:[^\x00,=]|=2C|=3D)+"
@@ -56,7 +56,7 @@ MECHANISMS_BY_TYPE: Final = {mechanism.type: mechanism for mechanism in MECHANIS
 
 
 class ScramKeys(NamedTuple):
-    """What a server knows of a password."""
+    """The keys that a server stores instead of a password."""
 
     stored_key: bytes
     server_key: bytes
@@ -67,7 +67,7 @@ class ScramKeys(NamedTuple):
 
 class ClientFirst(NamedTuple):
     header: str
-    """What stands before the bare message. The client repeats it at the end."""
+    """The GS2 header before the bare message, which the client repeats in its final message."""
     authorization_id: str
     bare: str
     name: str
@@ -108,7 +108,7 @@ def keys_of(mechanism: ScramMechanism, salted: bytes) -> ScramKeys:
 
 
 def auth_message(client_first_bare: str, server_first: str, without_proof: str) -> bytes:
-    """Returns what both sides sign."""
+    """Returns the message that both sides sign."""
     return f"{client_first_bare},{server_first},{without_proof}".encode()
 
 
@@ -118,7 +118,7 @@ def client_proof(mechanism: ScramMechanism, salted: bytes, signed: bytes) -> byt
 
 
 def is_proof_of(mechanism: ScramMechanism, stored_key: bytes, signed: bytes, proof: bytes) -> bool:
-    """Whether the proof is that of a client who knows the password. It takes the same time either way."""
+    """Whether the proof is valid, checked in constant time."""
     signature = _hmac(mechanism, stored_key, signed)
     if len(proof) != len(signature):
         proof = bytes(len(signature))

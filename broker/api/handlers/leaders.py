@@ -1,6 +1,6 @@
-"""Who leads a partition that this broker does not, for clients that asked the wrong one (KIP-951).
+"""Leader hints for clients that sent a request to the wrong broker (KIP-951).
 
-`Leaders` collects the leaders of one response, so that each one's endpoint is named once.
+`Leaders` collects the leaders of one response, so that each endpoint is listed once.
 """
 
 from __future__ import annotations

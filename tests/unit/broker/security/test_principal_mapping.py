@@ -66,5 +66,5 @@ def test_patterns_and_replacements_are_those_of_java(rules: str, name: str, user
 
 
 def test_a_name_that_no_rule_fits_has_no_user() -> None:
-    with pytest.raises(MappingError, match="fits OU=x"):
+    with pytest.raises(MappingError, match="matches OU=x"):
         PrincipalMapper("RULE:^CN=(.*)$/$1/").name_of("OU=x")
