@@ -136,8 +136,8 @@ def encode_clean_shutdown(broker_epoch: int) -> bytes:
 
 
 def decode_clean_shutdown(data: bytes) -> int | None:
-    """Returns the broker epoch. Returns None if the file does not tell it, as with Kafka before 4.0; it still marks a
-    clean shutdown."""
+    """Returns the broker epoch, or None if the file has none, as with Kafka before 4.0. The file still marks a clean
+    shutdown."""
     try:
         content = json.loads(data)
     except ValueError:

@@ -70,6 +70,6 @@ def parse_name(name: str) -> DirectoryName | None:
 
 
 def are_of_two_topics(one: Uuid | None, other: Uuid | None) -> bool:
-    """Whether two logs of one name are of different topics, by their ids. A node starts with both then, and sets the
-    one aside whose topic is not there any more."""
+    """Whether two logs with the same name have different topic ids. The node then loads both, and renames the one of
+    the deleted topic as stray."""
     return None not in (one, other) and one != other

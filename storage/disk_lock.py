@@ -26,10 +26,10 @@ def _identity(file: str | int) -> _Identity:
 
 
 class DiskLock:
-    """A POSIX record lock, which is what Java's FileChannel.lock takes: Kafka and we keep each other out.
+    """A POSIX record lock, as taken by Java's FileChannel.lock, so Kafka and Barnabas exclude each other.
 
-    Such a lock does not keep out its own process, and falls with any descriptor this process closes on the file; so the
-    files that are locked are known, too, and a second attempt fails before it opens anything.
+    Such a lock does not exclude its own process, and is released when the process closes any descriptor of the file. So
+    locked files are also tracked here, and a second attempt fails before it opens anything.
     """
 
     _held: ClassVar[set[_Identity]] = set()

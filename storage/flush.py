@@ -94,7 +94,7 @@ class FlushJob:
             with self._rewriting():
                 _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
         if self._sync_removals:
-            # A segment that was truncated away must not come back beside what took its place.
+            # A truncated segment must not reappear beside its replacement.
             _unless_gone(files.sync_dir, self._directory)
         if self._sync_topic_id:
             # Without the topic id, the batches cannot be attributed to a topic.

@@ -19,8 +19,8 @@ class DirectoryError(Exception):
 
 
 def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str | None, node_id: int) -> str:
-    """Returns the cluster's id, given what each directory that can be used says. DirectoryError unless every directory
-    was formatted for this node of this cluster (None: of any cluster, but one)."""
+    """Returns the cluster id, given the identity of each usable directory. Raises DirectoryError unless all were
+    formatted for this node and cluster. Without `cluster_id`, they must agree on one."""
     ids: dict[Uuid, str] = {}
     for path, properties in found.items():
         if properties is None:

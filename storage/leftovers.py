@@ -55,7 +55,7 @@ def leftovers_among(files: ReadableFiles, directory: str, names: Iterable[str]) 
 
 
 def finished_among(leftovers: Sequence[str]) -> list[str]:
-    """Returns the files that are to replace others. The rest of the leftovers is worth nothing."""
+    """Returns the finished files, which will replace others. The other leftovers are discarded."""
     cleaned_from = min((int(name[:20]) for name in leftovers if name.endswith(CLEANED)), default=_OFFSET_MAX)
     # A swap at or after a .cleaned file is not whole, or belongs to a split that is not.
     return [name for name in leftovers if name.endswith(SWAP) and int(name[:20]) < cleaned_from]
@@ -68,7 +68,7 @@ def tidy(files: Files, directory: str) -> list[str]:
     if leftovers:
         finished = finished_among(leftovers)
         swaps = [name for name in leftovers if name.endswith(SWAP)]
-        # A swap that is not finished is told by the .cleaned file, which must not go before it.
+        # The .cleaned file marks a swap as unfinished, so it must be removed after the swap file.
         unfinished = [name for name in swaps if name not in finished]
         for name in unfinished:
             files.remove(f"{directory}/{name}")
@@ -111,9 +111,9 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Returns those of the names whose place the finished files take: all from their first offset to their last.
+    """Returns the names that the finished files replace: all from their first offset to their last.
 
-    Raises CorruptLogError if one of them is damaged.
+    Raises CorruptLogError if a finished file is damaged.
     """
     first_offset, end_offset = _OFFSET_MAX, -1
     for name in swapped:

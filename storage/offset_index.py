@@ -37,8 +37,8 @@ class OffsetIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes, log_bytes: int) -> OffsetIndex:
-        """Reads an index. Raises CorruptIndex unless the entries can belong to a log of `log_bytes`; a crash may leave
-        zeros, for example."""
+        """Reads an index. Raises CorruptIndexError unless the entries can belong to a log of `log_bytes`; a crash may
+        leave zeros, for example."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         if data and not any(data):

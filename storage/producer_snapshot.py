@@ -4,10 +4,10 @@
     | last_offset int64 | offset_delta int32 | timestamp int64 | coordinator_epoch int32
     | current_txn_first_offset int64 }*
 
-The CRC-32C covers what follows it. An entry keeps only the last batch of its producer, so after a restart a retry of an
-older one is refused rather than recognised, as in Kafka. A file that is torn or damaged is worth nothing and is
-removed; the state is then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's
-readSnapshot and writeSnapshot, SnapshotFile, the message ProducerSnapshot.
+The CRC-32C covers the rest of the file. An entry keeps only the last batch of its producer, so after a restart a retry
+of an older one is refused rather than recognised, as in Kafka. A file that is torn or damaged is removed; the state is
+then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's readSnapshot and
+writeSnapshot, SnapshotFile, the message ProducerSnapshot.
 """
 
 from __future__ import annotations

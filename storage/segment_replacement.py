@@ -56,7 +56,7 @@ class SegmentReplacement:
         return log.replacement
 
     def advance(self, now_ms: int) -> Wait | None:
-        """Takes the next step. Returns what an executor has to do before the step after that, and None at the end.
+        """Takes the next step. Returns the job that an executor must run before the following step, or None at the end.
 
         Raises StorageError; if it is a TransientStorageError, the same step can be tried again.
         """

@@ -34,7 +34,7 @@ class TimeIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes) -> TimeIndex:
-        """Reads an index. Raises CorruptIndex if these cannot be the entries of any segment."""
+        """Reads an index. Raises CorruptIndexError if these cannot be the entries of any segment."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         words = array("i", data)

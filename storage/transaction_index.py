@@ -43,7 +43,8 @@ class AbortedTransaction(NamedTuple):
 
 
 def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
-    """Reads the entries of the index of the segment at `base_offset`. Raises CorruptIndex if they cannot be that."""
+    """Reads the entries of the index of the segment at `base_offset`. Raises CorruptIndexError if they cannot be
+    that."""
     if len(data) % ENTRY_BYTES:
         raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
     entries = []

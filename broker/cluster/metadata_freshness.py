@@ -34,7 +34,7 @@ class MetadataFreshnessCheck:
         self._asking: asyncio.Task[bool] | None = None
         self._next_request_s = clock.monotonic()
         self._next_producer_id = -1
-        """The first id behind all blocks that this node has heard of."""
+        """The first id after all blocks that this node knows."""
         self._notifier = ChangeNotifier()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:

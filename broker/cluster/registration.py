@@ -135,7 +135,7 @@ class BrokerLifecycle:
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def wait_until_caught_up(self) -> None:
-        """Waits until this node has the metadata as of its registration. Raises RegistrationFailed if it could not
+        """Waits until this node has the metadata as of its registration. Raises RegistrationError if it could not
         register."""
         await asyncio.shield(self._caught_up)
 
@@ -172,7 +172,7 @@ class BrokerLifecycle:
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
         )
         if delta.cluster_delta is not None and _has_broker_shutting_down(delta.cluster_delta):
-            self._wake.set()  # it is waiting to be told that all others know
+            self._wake.set()  # it is waiting for the other brokers to catch up
         if self._state is BrokerState.STARTING:
             own = image.cluster.brokers.get(self._identity.broker_id)
             if own is not None and own.incarnation_id == self._identity.incarnation_id:
@@ -269,7 +269,7 @@ class BrokerLifecycle:
             pass
 
     async def _communicate(self) -> float:
-        """Has one exchange with the controller. Returns how long to wait for the next."""
+        """Sends one request to the controller. Returns the delay before the next."""
         if not self._is_registered:
             await self._register()
             return 0.0

@@ -35,7 +35,7 @@ FIRST_TRIES_S: Final = (0.0, 0.1, 0.5, 2.0, 10.0, 30.0)
 CONNECT_TIMEOUT_S: Final = 1.0
 
 Accepts = Callable[[str, int, float], Awaitable[bool | None]]
-"""Given (host, port, timeout in seconds), tells whether a process listens there, or None if that cannot be told."""
+"""Given (host, port, timeout in seconds), returns whether a process listens there, or None if that is unknown."""
 
 
 class MonitoredConnection(Protocol):

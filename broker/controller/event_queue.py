@@ -76,7 +76,7 @@ class ControllerEventQueue:
             self._next_turn = asyncio.get_running_loop().call_soon(self._work)
 
     def _is_done(self, steps: Steps[None], end_s: float) -> bool:
-        """Goes on with the work. Returns False if the slice is over before it is done."""
+        """Continues with the work. Returns False if the slice is over before it is done."""
         try:
             return run_until(steps, self._clock, end_s)
         except ApiError as error:

@@ -17,7 +17,7 @@ class MetadataQuorum(Protocol):
     def kraft_version(self) -> int: ...
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
-        """Has the batch written and returns the offset of its last record. Raises NotLeader."""
+        """Schedules the batch for writing and returns the offset of its last record. Raises NotLeader."""
         ...
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:

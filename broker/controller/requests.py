@@ -87,7 +87,7 @@ class ControllerRequests:
         return then(self._decide(left, version, origin), finish)
 
     def _decide(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Has the controller decide, and charges the sender for changes to topics."""
+        """Passes the request to the controller, and charges the sender's quota for topic changes."""
         strict_version = _CHARGED.get(request.SPEC.key)
         if strict_version is None or not self._quota.is_active or origin.is_own:
             return self._controller.handle(request, version, origin.principal)

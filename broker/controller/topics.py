@@ -41,7 +41,7 @@ from protocol.topic_names import (
 )
 
 BROKER_DEFAULT = -1
-# From this version on the answer has the configuration of the topic (KIP-525).
+# From this version on the response has the configuration of the topic (KIP-525).
 FIRST_VERSION_WITH_CONFIGS = 5
 
 

@@ -55,7 +55,7 @@ class Compactor(Protocol):
     async def begin(self, job: CompactionJob) -> None: ...
 
     async def report(self) -> Report:
-        """Returns the next report of the pass. It is over after a CompactionResult or CompactionFailed."""
+        """Returns the next report of the pass. It is over after a CompactionResult or CompactionError."""
         ...
 
     def limit(self, bytes_per_second: float) -> None:

@@ -62,7 +62,8 @@ class Executor(Protocol):
     def lane(self, name: str, threads: int = 1) -> Executor:
         """Returns an executor with threads of its own, the same for the same name.
 
-        With one thread, its calls run one after the other, in the order given."""
+        With one thread, its calls run one at a time, in the order given.
+        """
         ...
 
     def close(self) -> None:

@@ -1,10 +1,9 @@
-"""Garbage collection in short turns, also where there are very many partitions.
+"""Keeps garbage collection (GC) pauses short, even with very many partitions.
 
-Python's collector looks from time to time at everything that has become old, at a stretch: 10,000 partitions hold the
-loop up for 180 ms. So each time when it has looked at what is new, what that has left is looked at once more here, in a
-turn of its own, and what there is much of is left alone from then on. Most of it goes by itself when nobody refers to
-it any more. What refers to itself in a circle would stay, so there is a look at everything once more memory is in use
-than that can explain: when it has doubled, or, at most every ten minutes, grown by 2%.
+A full collection scans all old objects at once: with 10,000 partitions it blocks the event loop for 180 ms. So after
+each collection of young objects, the survivors are scanned once more in a separate loop iteration and, if there are
+many, frozen (`gc.freeze`). Reference counting still frees most frozen objects. Only cycles would leak, so a full
+collection runs when memory use has doubled or, at most every ten minutes, when it has grown by 2 %.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ MANY: Final = 10_000
 """More young objects than this are frozen unscanned: a scan would take too long, and most belong to a response in
 progress."""
 MUCH: Final = 5_000
-"""So many more blocks of memory are worth a periodic collection. Most blocks have fewer than 100 bytes."""
+"""This many more blocks of memory are worth a periodic collection. Most blocks have fewer than 100 bytes."""
 TOO_MUCH: Final = 3_000_000
 """The growth that justifies a full collection at any time."""
 

@@ -123,7 +123,7 @@ class MetadataDelta:
         return done(self.apply_in_steps(provenance))
 
     def apply_in_steps(self, provenance: MetadataProvenance) -> Generator[None, None, MetadataImage]:
-        """Makes the next image, with a pause at each topic, configuration and quota."""
+        """Makes the next image, yielding after each topic, configuration and quota."""
         image = self.image
         next_producer_id = self.next_producer_id
         return MetadataImage(

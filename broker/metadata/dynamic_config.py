@@ -66,7 +66,7 @@ class DynamicConfig:
         try:
             self.layers = self.layers.with_dynamic(stored, own)
         except ConfigError as error:
-            # This was checked when it was set, but another release may have allowed what this one does not.
+            # This was validated when it was set, but possibly by a release with other rules.
             logger.error("the dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
             return
         unused = {*(stored.keys() - self.layers.cluster_default.keys()), *(own.keys() - self.layers.broker.keys())}

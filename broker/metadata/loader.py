@@ -160,8 +160,8 @@ class MetadataLoader:
         self._rest_listeners.append(listener)
 
     def add_leader_listener(self, listener: Callable[[int | None, int], None]) -> None:
-        """Has the listener called with every change of leader, in its place among the committed batches. So when this
-        node is elected, all that was committed before has come to this loader, though it may not be replayed yet."""
+        """Registers a listener for leader changes, which are ordered with the committed batches. So when this node is
+        elected, all earlier commits have reached this loader, though they may not be replayed yet."""
         self._leader_listeners.append(listener)
 
     def on_commit(self, batch: CommittedBatch) -> None:

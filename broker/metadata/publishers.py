@@ -59,7 +59,7 @@ class Publisher(Protocol):
 
 
 class RegistrationTracker:
-    """Has the broker register again if its registration has no directory ids although the metadata.version supports
+    """Registers the broker again if its registration has no directory ids although the metadata.version supports
     them."""
 
     def __init__(self, node_id: int, register_again: Callable[[], None]) -> None:

@@ -13,8 +13,8 @@ next one. The newest snapshot always stays.
 
 A new snapshot also ends the active segment, which Kafka does not do. So all segments before a snapshot can be deleted
 whole. Recovery can begin behind the snapshot, because the records that it covers were synced first. A snapshot that was
-fetched from the leader takes the place of the log. Until the log has records again, or if Kafka wrote it, nothing shows
-that it reaches the snapshot, and recovery reads all of it.
+fetched from the leader replaces the log. Until the log has records again, or if Kafka wrote it, nothing shows that it
+reaches the snapshot, and recovery reads all of it.
 
 At a start, snapshots from before the beginning of the log, and those that were never finished, are removed.
 Counterparts in Kafka: KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).
@@ -108,7 +108,7 @@ class KafkaMetadataLog:
             topic_id=METADATA_TOPIC_ID,
         )
         if log.log_end_offset == 0:
-            # Votes are kept in this directory, and must outlive a power cut before the log itself is synced for the
+            # Votes are kept in this directory, and must outlive a power failure before the log itself is synced for the
             # first time.
             files.sync_dir(log_dir)
         kept = [snapshot_id for snapshot_id in found if snapshot_id.offset >= log.log_start_offset]
@@ -209,7 +209,7 @@ class KafkaMetadataLog:
         if snapshot_id not in self._snapshots:
             self._snapshots = sorted([*self._snapshots, snapshot_id])
         if snapshot_id.offset < self.start_offset:
-            # Another snapshot took the place of the log while this one was written.
+            # Another snapshot replaced the log while this one was written.
             self._forget_before(next(each for each in self._snapshots if each.offset >= self.start_offset))
         elif snapshot_id.offset <= self._log.log_end_offset:
             self._log.roll(self._now_ms())
@@ -319,7 +319,7 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
 
 
 class MetadataRange:
-    """A range of the log to be read. It is found at once if the index is in memory, else by `read`, which may wait for
+    """A range of the log to be read. It is found at once if the index is in memory, else by `read`, which may block on
     the disk."""
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:

@@ -179,7 +179,7 @@ class TopicsDelta:
                 self.deleted_topic_ids[topic_id] = None
 
     def apply(self) -> Generator[None, None, TopicsImage]:
-        """Makes the image after the changes, with a pause at each topic."""
+        """Makes the image after the changes, yielding after each topic."""
         if not self.changed and not self.deleted_topic_ids:
             return self.image
         by_id, by_name = dict(self.image.by_id), dict(self.image.by_name)

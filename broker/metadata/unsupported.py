@@ -64,7 +64,8 @@ def level_refusals(features: FeaturesImage) -> list[str]:
 
 
 class UnsupportedMetadataPublisher:
-    """Raises MetadataRefused, which stops the node. This is the first publisher, so nobody acts on such metadata."""
+    """Raises UnsupportedMetadataError, which stops the node. This is the first publisher, so no other sees such
+    metadata."""
 
     def __init__(
         self,

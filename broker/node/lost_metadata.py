@@ -37,8 +37,9 @@ def problem_with_lost_metadata(
 ) -> str | None:
     """Returns why a controller must not begin in these directories; None if it may.
 
-    With `begins_quorum` its operator says that it is one of the first voters. Else the configuration tells whether
-    others may have the metadata."""
+    With `begins_quorum` its operator says that it is one of the first voters. Otherwise the configuration tells whether
+    others may have the metadata.
+    """
     if not config.is_controller:
         return None
     there = sorted(directory for directory in {*directories} if files.is_dir(directory))
@@ -55,10 +56,11 @@ def problem_with_lost_metadata(
 
 
 def problem_with_unknown_topics(directories: LogDirectories, topics: TopicsImage) -> str | None:
-    """Returns why a broker of a cluster with ZooKeeper must not go on in this cluster; None if it may.
+    """Returns why a broker of a cluster with ZooKeeper must not continue in this cluster; None if it may.
 
     It must not if the cluster does not know a single one of its topics. These are compared by id, since any cluster has
-    a topic for offsets. Kafka before 2.8 gave topics no id."""
+    a topic for offsets. Kafka before 2.8 gave topics no id.
+    """
     for each in directories.logs.values():
         topic = topics.by_name.get(each.topic_partition.topic)
         if topic is not None and each.topic_id in (None, topic.id):

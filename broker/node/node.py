@@ -3,7 +3,8 @@
 Up:    directories locked and identified -> sockets bound (ports are known, nothing accepts) -> Raft and the loader; the
        controller's listener accepts, for the quorum cannot elect anyone before -> beside them the partitions' logs ->
        publishers -> the broker registers, catches up -> its sockets accept -> unfenced -> clients are served
-Down:  leaderships handed over, unfenced no more -> coordinators -> requests under way answered -> Raft, which needs the
+Down:  leaderships handed over, unfenced no more -> coordinators -> requests in progress answered -> Raft, which needs
+the
        controller's listener until another leads, and with it all changes to replicas -> logs flushed, closed and
        marked clean -> locks given up
 
@@ -87,7 +88,7 @@ class Node:
         self._config = config
         self._environment = environment
         self.failed = asyncio.Event()
-        """Set when the node cannot go on; stop it then."""
+        """Set when the node cannot continue; stop it then."""
         self._given_security = security
         self.listeners = NodeListeners(config, lambda endpoint: self.security.incoming(endpoint))
         self._fault: BaseException | None = None
@@ -200,7 +201,8 @@ class Node:
     def _refuse_lost_quorum(self) -> None:
         """Raises StartupError if the quorum consists of this node alone and knows it by another directory.
 
-        The node would then wait for itself for ever."""
+        The node would then wait for itself forever.
+        """
         voters = self.quorum.raft.voters
         own_key = ReplicaKey.of(self._config.node_id, self._logs.metadata_directory_id)
         if voters.ids == [self._config.node_id] and not voters.is_only_voter(own_key):
@@ -269,8 +271,8 @@ class Node:
         loader, lifecycle = self.quorum.loader, self.broker.lifecycle
 
         def unserved_levels() -> list[str]:
-            # The controller refuses a broker for its levels and does not say which. Before it does, the levels here may
-            # be those of the past, for the log is still being replayed.
+            # The controller rejects a broker for unsupported feature levels without naming them. Until then the local
+            # levels may be outdated, because the log is still being replayed.
             return level_refusals(loader.features) if lifecycle.is_unsupported and loader.is_replayed else []
 
         def is_decided() -> bool:
@@ -292,7 +294,7 @@ class Node:
     async def _until_replayed(self) -> None:
         """Waits until the metadata log is replayed.
 
-        Raises RegistrationFailed if no controller answers for as long as a registration may take. Without one, nothing
+        Raises RegistrationError if no controller answers for as long as a registration may take. Without one, nothing
         is known to be committed."""
         clock, timeout_s = self._environment.clock, self._config.initial_broker_registration_timeout_ms / 1000
         begun_s = clock.monotonic()

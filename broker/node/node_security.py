@@ -206,7 +206,7 @@ class NodeSecurity:
     # Changes.
 
     async def check(self, config: NodeConfig) -> None:
-        """Raises ConfigError if a listener that is open could not go on with the stores of a configuration."""
+        """Raises ConfigError if a listener that is open could not continue with the stores of a configuration."""
         for secured in self._secured.values():
             properties = secured.with_stores_of(config)
             if properties != secured.properties:

@@ -45,7 +45,7 @@ logger = logging.getLogger(__name__)
 
 
 def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) -> None:
-    """Makes the node's directories those of the migrated cluster, unless they are. Raises StartupError or OSError."""
+    """Converts the node's directories for the migrated cluster, unless that is done. Raises StartupError or OSError."""
     cluster_id, source = config.barnabas_migrated_cluster, config.barnabas_migrated_metadata
     if not cluster_id or not source:
         return

@@ -83,7 +83,7 @@ class FollowerState:
         self.broker_epoch = broker_epoch
 
     def is_still_caught_up(self, now_s: float) -> None:
-        """Does what `record_fetch` would for a fetch like the one before, from a log end that has not moved."""
+        """A shortcut for `record_fetch` when neither the fetch offset nor the log end offset has changed."""
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
         self.last_fetch_s = max(self.last_fetch_s, now_s)
 
@@ -343,7 +343,7 @@ class Partition:
         self._changed()
 
     def isr_proposal_failed(self) -> None:
-        """Forgets the proposal, which the controller refused for good. A proposal without an answer stands, since it
+        """Forgets the proposal, which the controller refused for good. A proposal without a response stands, since it
         may have been committed."""
         self.proposed_isr = None
         self._changed()

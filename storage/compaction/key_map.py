@@ -78,7 +78,7 @@ class KeyMap:
 
     @property
     def utilization(self) -> float:
-        """How full the map is, as Kafka tells it."""
+        """The map's utilization, computed as in Kafka."""
         return self.size / self._slots_allowed
 
     # keys go in

@@ -60,7 +60,7 @@ class RecordFilter:
         self._last_offsets = memoryview(array("q", sorted(last_offsets)))
         """The batches of data that end with one of these stay."""
         self.keeps_old_tombstones = True
-        """Whether those of the old formats, which have no horizon, stay in this segment."""
+        """Whether old-format tombstones, which have no delete horizon, are kept in this segment."""
 
     def copy(self, chunk: SegmentChunk, target: CleanedSegment) -> None:
         """Copies the complete batches of a chunk. Raises CorruptLogError if one cannot be read."""

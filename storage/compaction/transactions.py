@@ -16,7 +16,7 @@ from storage.transaction_index import AbortedTransaction
 
 class TransactionTracker:
     def __init__(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """`aborted` are those that have an offset in the range of the walk, markers included."""
+        """`aborted` are the aborted transactions with a record or marker in the scanned range."""
         self._coming = sorted(aborted, key=attrgetter("first_offset"), reverse=True)
         self._aborted: dict[int, AbortedTransaction] = {}
         """The aborted transactions open at the scan's position, by producer."""

@@ -40,7 +40,7 @@ class MemberIdentity(NamedTuple):
 
 
 class Group(Protocol):
-    """One group. The checks raise the ApiError that the client is to get."""
+    """One group. The checks raise the ApiError for the client."""
 
     @property
     def group_id(self) -> str: ...
@@ -87,7 +87,7 @@ class Group(Protocol):
         ...
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """The answer to DescribeGroups, or None if only the API of the group's own kind tells of it."""
+        """The group's entry for DescribeGroups, or None if only its own type's API describes it."""
         ...
 
     def deletion(self) -> list[CoordinatorRecord]:
@@ -96,7 +96,7 @@ class Group(Protocol):
 
 
 class GroupManager(Protocol):
-    """The groups of one kind (or of a few that are alike) in a shard, and what only that kind does."""
+    """Manages a shard's groups of one type, with the behavior specific to that type."""
 
     @property
     def groups(self) -> Mapping[str, Group]: ...

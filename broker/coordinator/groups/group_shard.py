@@ -1,7 +1,7 @@
 """One partition of `__consumer_offsets` as a state machine: the groups whose ids hash to it, and their offsets.
 
 Hard state follows from the log alone: the offsets, committed and pending, and what each kind of group records of itself
-(`hard_state` shows all of it). Everything else is soft, and begins anew with `finish_loading`. Counterpart:
+(`hard_state` shows all of it). Everything else is soft, and is rebuilt by `finish_loading`. Counterpart:
 GroupCoordinatorShard.
 """
 
@@ -80,7 +80,7 @@ class GroupShard:
         self.store = OffsetStore()
         self._topics = topics
         self._end_offset = 0
-        """The offset behind the last record that was replayed."""
+        """The offset after the last record that was replayed."""
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
         self.consumer = ConsumerGroups(

@@ -37,7 +37,7 @@ class OffsetRequests:
         settings: GroupSettings,
         counters: GroupCounters,
     ) -> None:
-        """`on_commit` is told of each sender that may commit: (group id, member id)."""
+        """`on_commit` is called with (group id, member id) for each accepted sender."""
         self._groups = groups
         self._store = store
         self._on_commit = on_commit

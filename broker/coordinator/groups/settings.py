@@ -61,11 +61,11 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     may_downgrade: bool = True
     """Whether consumer groups become classic ones when the last member of the new protocol has left."""
     pattern_refresh_interval_ms: int = 10 * _MS_PER_MINUTE
-    """How often the topics are looked up that patterns match, beside when topics are created."""
+    """How often patterns are resolved again, in addition to after topic creation."""
     timings: Callable[[str], Timings] = default_timings
     """The timings of a consumer group, by its id."""
     serves_consumer_protocol: Callable[[], bool] = lambda: True
-    """Whether the cluster, and this node, are to have the new protocol of consumer groups."""
+    """Whether the consumer protocol (KIP-848) is enabled for the cluster and this node."""
     share_timings: Callable[[str], Timings] = default_timings
     serves_share_protocol: Callable[[], bool] = lambda: True
     share_group_size_max: int = 200

@@ -27,7 +27,7 @@ S = TypeVar("S", bound=CoordinatorShard)
 T = TypeVar("T")
 
 LISTED_AT_ONCE: Final = 1000
-"""How many groups or transactional ids one turn of the event loop lists."""
+"""How many groups or transactional ids one loop iteration lists."""
 
 
 class Coordinator(Generic[S]):
@@ -106,8 +106,8 @@ class Coordinator(Generic[S]):
         operation: Callable[[S, Sequence[str], int], CoordinatorResult[list[T]]],
     ) -> tuple[ErrorCode, list[T]]:
         """Performs an operation for all that `ids_of` finds in the shards of this node, and returns the items of all
-        results, or the first error. Each turn of the event loop does some of one shard. Shards that are lost meanwhile
-        are left out."""
+        results, or the first error. Each loop iteration does some of one shard. Shards that are lost meanwhile are left
+        out."""
         items: list[T] = []
         for partition in self.runtime.partitions():
             ids: Iterator[str] | None = None

@@ -58,11 +58,11 @@ class LatestRecords:
         self._aborted = _Transactions(())
 
     def expect(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """Learn of all aborted transactions that the next batches belong to."""
+        """Learns of all aborted transactions that the next batches belong to."""
         self._aborted = _Transactions((each.producer_id, each.first_offset, each.last_offset) for each in aborted)
 
     def take(self, batches: memoryview, next_offset: int) -> tuple[int, int, int]:
-        """Take as many of the batches as can be taken at once, at least the first, from `next_offset` on.
+        """Takes as many of the batches as can be taken at once, at least the first, from `next_offset` on.
 
         Returns the bytes taken, the next offset, and how many records there were. Raises DecodeError for a damaged
         batch, and for a record without a key.

@@ -28,7 +28,7 @@ RECORDS_BETWEEN_CLOCK_READS: Final = 32
 WINDOW_BYTES: Final = 128 * 1024
 """So much is searched for the last records at once."""
 KEYS_MAX: Final = 50_000
-"""With so many keys, their records are replayed before the search goes on. They take some 20 MB."""
+"""With this many keys, their records are replayed before the search continues. They take some 20 MB."""
 
 
 class ShardLoader:
@@ -89,7 +89,7 @@ class ShardLoader:
             )
 
     async def _take(self, data: Buffer) -> None:
-        """Puts the last records of the whole batches in `data` aside, and replays them when there are many."""
+        """Collects the latest records of the complete batches in `data`, and replays them when there are many."""
         view, position = memoryview(data), 0
         while (batch := read_batch(view, position, len(view))) is not None:
             window = view[position : position + max(WINDOW_BYTES, batch.size)]

@@ -68,8 +68,8 @@ class PartitionWriter(Protocol):
         ...
 
     async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
-        """Whether the active controller knows of no other leader. This is to be asked where `is_certainly_leader` is
-        False, as it is while a follower is silent."""
+        """Whether the active controller knows of no other leader. Use this when `is_certainly_leader` is False, for
+        example while a follower is not fetching."""
         ...
 
     async def read(

@@ -22,7 +22,7 @@ def answer_of(result: Deferred[T]) -> Answer[T]:
 
 
 def gather_results(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
-    """Returns all answers as one, in their order. It is a value if none of them is a future."""
+    """Returns all responses as one, in their order. It is a value if none of them is a future."""
 
     async def gather() -> list[T]:
         return [await answer if isinstance(answer, asyncio.Future) else answer for answer in answers]
@@ -43,10 +43,10 @@ async def query_in_batches(items: Sequence[K], size: int, ask: Callable[[Sequenc
 
 
 def concat_results(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
-    """Returns the items of all answers as one list, in their order."""
+    """Returns the items of all responses as one list, in their order."""
     return map_result(gather_results(answers), lambda parts: [item for part in parts for item in part])
 
 
 def map_result(answer: Answer[T], make: Callable[[T], R]) -> Answer[R]:
-    """Returns the answer that `make` makes of this one."""
+    """Returns the response that `make` makes of this one."""
     return then(answer, make) if isinstance(answer, asyncio.Future) else make(answer)

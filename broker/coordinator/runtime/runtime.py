@@ -46,7 +46,7 @@ class CoordinatorRuntime(Generic[S]):
         return self._shared.counters
 
     def elect(self, partition: int, leader_epoch: int) -> None:
-        """Learns that this node leads the partition in `leader_epoch`. The shard loads, or goes on if this node led
+        """Learns that this node leads the partition in `leader_epoch`. The shard loads, or continues if this node led
         before."""
         context = self._contexts.get(partition)
         if context is None:
@@ -83,12 +83,12 @@ class CoordinatorRuntime(Generic[S]):
         return None if context is None else context.leader_epoch
 
     def active_shard(self, partition: int) -> S | None:
-        """Returns the shard of a partition if it is loaded. It is to be read only."""
+        """Returns the shard of a partition if it is loaded. The caller must not change it."""
         context = self._contexts.get(partition)
         return None if context is None else context.shard
 
     def active_shards(self) -> list[S]:
-        """Returns the shards that are loaded. They are to be read only, as the metrics do."""
+        """Returns the loaded shards, for example for metrics. The caller must not change them."""
         return [context.shard for context in self._contexts.values() if context.shard is not None]
 
     def perform(

@@ -1,4 +1,4 @@
-"""The transaction coordinator, and what other brokers do for transactions.
+"""The transaction coordinator, and the partition leaders' part in transactions.
 
     EndTxn -> PREPARE_COMMIT or PREPARE_ABORT appended -> committed: answer, and markers to the leaders
            -> all markers written: COMPLETE appended
@@ -9,7 +9,7 @@ record, so a change that could not be appended has no effect, and failures use u
 `marker_sender.py` sends markers only after the decision is committed, also after a failover. It sends them until each
 leader has answered or the partition is deleted.
 
-The first records of a transaction in a partition need the coordinator's word (`transaction_verifier.py`). The log gives
-a guard, the coordinator is asked, and the append shows the guard. A marker that was written in between makes it
-worthless.
+The first records of a transaction in a partition must be verified with the coordinator (`transaction_verifier.py`). The
+log issues a guard, the coordinator is asked, and the append presents the guard. A marker written in between invalidates
+it.
 """

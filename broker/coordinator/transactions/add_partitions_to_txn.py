@@ -43,7 +43,7 @@ class CoordinatorConnection(Protocol):
 
 
 LocalCoordinator = Callable[[AddPartitionsToTxnRequest], Answer[AddPartitionsToTxnResponse]]
-"""The transaction coordinator of this broker. It takes and gives what that of another broker would."""
+"""This broker's transaction coordinator, with the same request and response as a remote one."""
 
 
 class _PendingRequest:
@@ -59,7 +59,7 @@ class _PendingRequest:
         self.partitions = partitions
         self.operation = operation
         self.answer: Deferred[Errors] = Deferred()
-        """The first answer that is given counts."""
+        """The first response that is given counts."""
 
     def fail(self, code: ErrorCode) -> None:
         self.answer.give(dict.fromkeys(self.partitions, code))
@@ -103,7 +103,7 @@ class AddPartitionsToTxnManager:
     def ask(
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> Answer[Errors]:
-        """Asks the coordinator. The answer has the errors of partitions, in terms that producers know."""
+        """Asks the coordinator. The response has the errors of partitions, in terms that producers know."""
         question = _PendingRequest(transaction, partitions, operation)
         broker_id = self._coordinator_of(transaction.transactional_id)
         endpoint = None if broker_id is None else self._endpoint_of(broker_id)
@@ -134,7 +134,7 @@ class AddPartitionsToTxnManager:
     def _ask_here(self, question: _PendingRequest) -> None:
         def answered(response: AddPartitionsToTxnResponse) -> None:
             _complete_requests(response, {question.transaction.transactional_id: question})
-            question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no answer yet.
+            question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
 
         def done(later: asyncio.Future[AddPartitionsToTxnResponse]) -> None:
             try:
@@ -206,7 +206,7 @@ class _BrokerQueue:
             _complete_requests(response, questions)
         finally:
             for question in questions.values():
-                question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no answer yet.
+                question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
 
     def close(self) -> None:
         self._is_closed = True

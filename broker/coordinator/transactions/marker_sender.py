@@ -7,7 +7,8 @@ gone from the metadata needs no marker. One without a leader gets its marker onc
 markers, and leaves transactions in the partition that never end.
 
 A partition may refuse a marker because it knows a later epoch. If the marker was sent in an earlier epoch of this
-coordinator it is sent again. Else the transaction stays as it is until the coordinator is loaded again, as in Kafka.
+coordinator it is sent again. Otherwise the transaction stays as it is until the coordinator is loaded again, as in
+Kafka.
 
 The number of waiting markers has no limit of its own, because each transactional id has at most one transaction.
 Counterpart: TransactionMarkerChannelManager, TransactionMarkerRequestCompletionHandler.
@@ -208,7 +209,7 @@ class MarkerSender:
         answer.add_done_callback(on_done)
 
     def ready(self, entries: Iterable[MarkerEntry]) -> list[MarkerEntry]:
-        """Returns the entries that are still wanted, with the present epoch of the coordinator."""
+        """Returns the entries that are still wanted, with the current epoch of the coordinator."""
         wanted = []
         for entry in entries:
             epoch = entry.pending.coordinator_epoch()
@@ -228,7 +229,7 @@ class MarkerSender:
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
         for partition in entry.partitions:
-            # If the answer leaves out a partition, its marker is sent again.
+            # If the response leaves out a partition, its marker is sent again.
             error = errors.get((pending.producer_id, partition), ErrorCode.UNKNOWN_SERVER_ERROR)
             outcome = marker_status(error)
             if outcome is MarkerStatus.REFUSED and not self._is_of_earlier_epoch(entry):
@@ -249,7 +250,7 @@ class MarkerSender:
         return epoch is not None and entry.coordinator_epoch < epoch
 
     def failed(self, entries: Iterable[MarkerEntry]) -> None:
-        """There was no answer, so the markers may be written or not. They are sent again."""
+        """There was no response, so the markers may be written or not. They are sent again."""
         self._send_later(entry for entry in entries if not entry.pending.is_cancelled)
 
 

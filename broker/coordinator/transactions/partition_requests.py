@@ -41,7 +41,7 @@ class PartitionRequests:
         version: int = NEWEST_VERSION,
         refused: Collection[str] = (),
     ) -> Answer[AddPartitionsToTxnResponse]:
-        """`version` is that of the request as it came. The answer has the error codes of that version. `refused` are
+        """`version` is that of the request as it came. The response has the error codes of that version. `refused` are
         the topics to which the producer may not write."""
 
         def respond(results: Sequence[Errors]) -> AddPartitionsToTxnResponse:
@@ -90,7 +90,7 @@ class PartitionRequests:
 def _results(
     transaction: AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction, errors: Errors
 ) -> list[AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult]:
-    """Returns the errors by topic. A topic that the request names without partitions is in the answer, too; Kafka
+    """Returns the errors by topic. A topic that the request names without partitions is in the response, too; Kafka
     leaves it out in verifications."""
     result = AddPartitionsToTxnResponse
     topics: dict[str, list[AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult]]

@@ -60,7 +60,7 @@ RETRY_MS: Final = 500
 
 
 class ProducerReply(NamedTuple):
-    """The answer to InitProducerId and EndTxn."""
+    """The response to InitProducerId and EndTxn."""
 
     error: ErrorCode
     producer_id: int = NO_PRODUCER_ID
@@ -332,8 +332,7 @@ class TransactionShard:
         )
 
     def _abort_timed_out(self, transactional_ids: deque[str], now_ms: int) -> CoordinatorResult[None]:
-        """Aborts those of some ongoing transactions that have timed out, and leaves the rest to a later turn of the
-        event loop."""
+        """Aborts the timed-out transactions in one slice of the ids, and leaves the rest to a later loop iteration."""
         aborts: list[Transaction] = []
         for transactional_id in _slice(transactional_ids):
             transaction = self.transactions.get(transactional_id)
@@ -386,6 +385,6 @@ def _completion_key(pending: PendingMarkers) -> TimerKey:
 
 
 def _slice(transactional_ids: deque[str]) -> Sequence[str]:
-    """Takes out as many ids as one turn of the event loop may deal with."""
+    """Takes out as many ids as one loop iteration may deal with."""
     count = min(len(transactional_ids), IDS_PER_SLICE)
     return [transactional_ids.popleft() for _ in range(count)]

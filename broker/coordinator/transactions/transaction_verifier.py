@@ -80,8 +80,8 @@ class TransactionVerifier:
     async def _begin(
         self, transaction: ProducerTransaction, sequences: Mapping[TopicPartition, int], operation: SupportedOperation
     ) -> _PendingVerifications:
-        """Begins the verifications. Where a write to a slow directory is under way it waits for that, because the write
-        uses the state of producers."""
+        """Begins the verifications. Where a write to a slow directory is in progress it waits for that, because the
+        write uses the state of producers."""
         begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
             replica = self._replicas.find(*partition)
@@ -111,7 +111,7 @@ class TransactionVerifier:
         asks_again: bool,
         asked: tuple[_PendingVerifications, Answer[Errors]] | None = None,
     ) -> VerificationResult:
-        """`asked` is the first question with its answer, if it was asked already."""
+        """`asked` is the first question with its response, if it was asked already."""
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
         give_up_s = self._clock.monotonic() + timeout_s

@@ -260,7 +260,7 @@ class LogCleaner:
 
     def _is_free(self, replica: Replica) -> bool:
         name = replica.topic_partition
-        # A pass may still be ending on a log whose topic was deleted and made anew.
+        # A pass may still be ending on a log whose topic was deleted and recreated.
         if replica.is_stopped or name in self._manager.moves or name in {each.topic_partition for each in self._passes}:
             return False
         failure = self._failures.get(replica)

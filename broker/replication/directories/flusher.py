@@ -26,12 +26,12 @@ class Flusher:
         self._executor = executor
         self._clock = clock
         self._again: set[Replica] = set()
-        """Replicas that are flushed once more when the flush under way is done."""
+        """Replicas that are flushed once more when the flush in progress is done."""
         self.durations = DurationHistogram()
         """How long syncs took, including their wait for the lane."""
 
     def request(self, replica: Replica, up_to: int | None = None) -> None:
-        """Syncs the log up to `up_to`, or to its end. The replica is told by `has_synced`."""
+        """Syncs the log up to `up_to`, or to its end, and then calls the replica's `has_synced`."""
         log = replica.log
         if log.failure is not None or replica.is_stopped:
             return

@@ -52,7 +52,7 @@ class SlowDirectories:
         return before_s, -1.0
 
     def after_write(self, log_dir: str, before: tuple[float, float]) -> None:
-        """Takes note of how long a write took. To be called on the loop's thread."""
+        """Records how long a write took. Call this on the loop's thread."""
         before_s, starved_s = before
         now_s = self._clock.monotonic()
         if now_s - before_s > SLOW_WRITE_S:

@@ -68,7 +68,7 @@ class WriteQueue:
         self._pending: deque[_Write] = deque()
         self._deferred: deque[Callable[[], None]] = deque()
         self._has_grown = False
-        """Whether records were written of which the replica has not been told."""
+        """Whether records were written since the replica was last notified."""
         self.is_writing = False
 
     def append(
@@ -92,7 +92,7 @@ class WriteQueue:
         return not self.is_writing and not self._pending
 
     def when_idle(self, work: Callable[[], None]) -> None:
-        """Runs the work as soon as no write is under way, and before the next one begins."""
+        """Runs the work as soon as no write is in progress, and before the next one begins."""
         if self.is_writing:
             self._deferred.append(work)
         else:

@@ -93,7 +93,7 @@ class FollowerSession:
         return response.session_id in (NO_SESSION, self._id) and all(key in self.asked for key in named)
 
     def failed(self) -> None:
-        """Takes note that there was no answer: the next request is a full one."""
+        """Records that there was no response: the next request is a full one."""
         self._epoch = INITIAL_EPOCH
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 RECONNECT_BACKOFF_S: Final = 0.01
 """This is short because fetchers pause by themselves, for longer each time."""
 BATCH_BYTES_MAX: Final = 100 * 1024 * 1024
-"""How large a batch may be that exceeds all limits; the first batch of an answer is sent all the same."""
+"""How large a batch may be that exceeds all limits; the first batch of a response is sent anyway."""
 
 
 class LeaderConnector:

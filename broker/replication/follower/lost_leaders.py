@@ -39,12 +39,12 @@ class LostLeaders:
         self._lost[broker_id] = (since_s, since_s + WAIT_MAX_S if is_refused else until_s)
 
     def heard(self, broker_id: int) -> None:
-        """Takes note that the broker answers."""
+        """Records that the broker answers."""
         if self._lost.pop(broker_id, None) is not None:
             self.on_metadata()
 
     def left_s(self, leaders: Iterable[int]) -> float:
-        """Returns how long an answer that names these leaders has to wait; 0 or less if it need not."""
+        """Returns how long a response that names these leaders has to wait; 0 or less if it need not."""
         now_s = self._clock.monotonic()
         return max((self._lost[each][1] - now_s for each in leaders if each in self._lost), default=0.0)
 

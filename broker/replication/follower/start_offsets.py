@@ -43,7 +43,7 @@ class FollowerStartOffsets:
         if replica.is_stopped or log.failure is not None:
             self._told.pop(replica, None)
         elif log.log_start_offset != offset:
-            return  # It has moved on, and the write for that is under way.
+            return  # The offset has advanced again, and that write is in progress.
         elif self._manager.directories.of(log).is_checkpoint_due:
             asyncio.get_running_loop().call_later(DISK_FULL_RETRY_S, self._write, replica)
         elif self._told.pop(replica, None) is not None:

@@ -122,7 +122,7 @@ class FetchState:
         self.phase = FetchPhase.FETCHING
         self.cut: Truncation | None = None
         self.lag: int | None = None
-        """How far the log was behind the leader's high watermark with the last answer."""
+        """How far the log was behind the leader's high watermark with the last response."""
         self.failures = 0
         self.ready_s = 0.0
         """The partition pauses until then, after a failure."""
@@ -131,7 +131,7 @@ class FetchState:
         self.resume()
         log = replica.log
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
-            # Records of a format without epochs: what lies above the high watermark cannot be compared with the leader.
+            # Records in a format without epochs cannot be compared with the leader's above the high watermark.
             self.truncate(Truncation(log.high_watermark))
 
     def __repr__(self) -> str:
@@ -168,7 +168,7 @@ class FetchAction(Enum):
 
 class FetcherStateMachine:
     def __init__(self, max_bytes: int, backoff_max_s: float, throttle: FollowerQuota | None = None) -> None:
-        """`max_bytes` limits one partition in an answer. `backoff_max_s` is the longest pause after an error."""
+        """`max_bytes` limits one partition in a response. `backoff_max_s` is the longest pause after an error."""
         self._max_bytes = max_bytes
         self._backoff_max_s = backoff_max_s
         self._throttle = throttle
@@ -237,7 +237,7 @@ class FetcherStateMachine:
         return [self._states[key] for key in self._unsynced]
 
     def synced(self, key: FetchKey) -> bool:
-        """Takes note that more of the partition is on disk. Returns whether it is now to be fetched again."""
+        """Records that more of the partition is on disk. Returns whether it is now to be fetched again."""
         state = self._states.get(key)
         if state is None or key not in self._unsynced or not state.is_synced:
             return False
@@ -329,7 +329,7 @@ class FetcherStateMachine:
     # Results.
 
     def failed(self) -> None:
-        """Takes note that the request got no answer."""
+        """Records that the request got no response."""
         self.session.failed()
 
     def answered(

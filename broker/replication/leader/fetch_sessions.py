@@ -89,7 +89,7 @@ class FetchPartition:
         self.last_fetched_epoch = request.last_fetched_epoch
 
     def is_news(self, answer: FetchResponse.PartitionData) -> bool:
-        """Whether an incremental answer must carry `answer`."""
+        """Whether an incremental response must carry `answer`."""
         return (
             bool(answer.records)
             or self.high_watermark != answer.high_watermark
@@ -101,7 +101,7 @@ class FetchPartition:
 
     def told(self, answer: FetchResponse.PartitionData) -> None:
         """Records the values last sent to the client."""
-        # A follower takes no high watermark from an error or a divergence, so the next answer tells it again.
+        # A follower ignores the high watermark in an error or a divergence, so the next response repeats it.
         is_taken = not answer.error_code and answer.diverging_epoch.epoch < 0
         self.high_watermark = answer.high_watermark if is_taken else -1
         self.leader_log_start_offset = answer.log_start_offset
@@ -318,7 +318,7 @@ class _IncrementalContext(FetchContext):
     def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
         session = self._session
         if session.epoch != self._epoch:
-            # The client sent the next request of this session without waiting for this answer.
+            # The client sent the next request of this session without waiting for this response.
             return ErrorCode.INVALID_FETCH_SESSION_EPOCH, session.id, []
         session.waiting = None
         news = []
@@ -426,7 +426,7 @@ class FetchSessions:
         return session
 
     def finish_next(self, session: FetchSession, fetched: Iterable[Fetched]) -> None:
-        """Takes note of a request that `find_next` has found, and of the partitions in its answer."""
+        """Records a request that `find_next` has found, and of the partitions in its response."""
         self._touch(session)
         session.epoch = next_epoch(session.epoch)
         for topic, partition, high_watermark, _, log_start_offset, size, _ in fetched:

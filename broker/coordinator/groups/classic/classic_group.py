@@ -7,10 +7,10 @@
         all have left      a member joins anew, leaves or falls silent <----------'
       any -> Dead: the shard is unloaded
 
-The *hard* part of a group is `stored`, the last GroupMetadataValue of the log (None for a group that exists only by
-its offsets). All else is the working state of the membership protocol. It is soft: it is built from `stored` when the
-shard is loaded, and is ahead of it while a rebalance is under way. Counterparts: ClassicGroup, ClassicGroupState;
-KIP-62, KIP-345.
+The *hard* part of a group is `stored`, the last GroupMetadataValue of the log (None for a group that exists only by its
+offsets). All else is the working state of the membership protocol. It is soft: it is built from `stored` when the shard
+is loaded, and is ahead of it while a rebalance is in progress. Counterparts: ClassicGroup, ClassicGroupState; KIP-62,
+KIP-345.
 """
 
 from __future__ import annotations
@@ -112,8 +112,8 @@ class ClassicGroup:
 
     @classmethod
     def from_stored(cls, group_id: str, value: GroupMetadataValue) -> ClassicGroup:
-        """Builds the group that the log describes. A rebalance that was under way is not part of it; the members learn
-        that from the answers to their next requests."""
+        """Builds the group that the log describes. A rebalance that was in progress is not part of it; the members
+        learn that from the responses to their next requests."""
         group = cls(group_id, 0)
         group.stored = value
         group.is_replayed = True
@@ -381,7 +381,7 @@ class ClassicGroup:
         )
         self.respond_to_sync(old, SyncGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID))
         new = old.renamed(new_id)
-        # The new id takes the place of the old one in the order of members.
+        # The new id replaces the old one in the order of members.
         self.members = {
             (new_id if member_id == old_id else member_id): (new if member_id == old_id else member)
             for member_id, member in self.members.items()
@@ -415,10 +415,10 @@ class ClassicGroup:
         self.transition_to(GroupState.COMPLETING_REBALANCE if self.members else GroupState.EMPTY, now_ms)
         self.pending_sync_members.clear()
 
-    # ---- answers
+    # ---- responses
 
     def join_response(self, member_id: str) -> JoinGroupResponse:
-        """The answer to a member of the current generation. Only the leader is told of the other members."""
+        """The response to a member of the current generation. Only the leader is told of the other members."""
         members = []
         if self.is_leader(member_id):
             assert self.protocol_name is not None

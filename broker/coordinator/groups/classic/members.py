@@ -84,7 +84,7 @@ class ClassicMember:
 
     @property
     def has_satisfied_heartbeat(self) -> bool:
-        """Whether the member counts as alive without heartbeats, because it waits for an answer. New members may time
+        """Whether the member counts as alive without heartbeats, because it waits for a response. New members may time
         out even then: they do not know their id yet, and would join again under another."""
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 

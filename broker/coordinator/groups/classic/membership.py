@@ -186,7 +186,7 @@ class Membership:
         protocols = _protocols(request)
         is_unchanged = protocols == member.protocols
         if group.state is GroupState.COMPLETING_REBALANCE and is_unchanged:
-            # The answer to the member's first JoinGroup may have been lost.
+            # The response to the member's first JoinGroup may have been lost.
             reply(group.join_response(member.member_id))
             return NOTHING
         if group.state is GroupState.STABLE and is_unchanged and not group.is_leader(member.member_id):
@@ -243,7 +243,7 @@ class Membership:
         client: ClientInfo,
         reply: JoinReply,
     ) -> CoordinatorResult[None]:
-        """Records the new id. Once that is committed the generation goes on, and no other member notices."""
+        """Records the new id. Once that is committed the generation continues, and no other member notices."""
         generation_id = group.generation_id
 
         def on_done(error: ErrorCode, now_ms: int) -> None:

@@ -264,7 +264,7 @@ class ClassicRebalancer:
                 assignment=member.assignment,
             )
             if group.respond_to_sync(member, response):
-                # The member's session could not end while it waited for the answer. From here on it has to send
+                # The member's session could not end while it waited for the response. From here on it has to send
                 # heartbeats.
                 self.start_session(group, member)
 

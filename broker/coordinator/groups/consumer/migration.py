@@ -87,7 +87,7 @@ def _read_member(
         return subscription, NOTHING_ASSIGNED
     assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
     if assignment.user_data:
-        # The data would be lost. Kafka's own tests compare this answer word by word.
+        # The data would be lost. Kafka's own tests compare this response word by word.
         raise ApiError(
             ErrorCode.GROUP_ID_NOT_FOUND,
             f"Cannot upgrade classic group {group.group_id} to consumer group because an unsupported custom assignor "

@@ -132,7 +132,7 @@ class _Search:
         self._names_at_once = max(1, MATCHES_PER_SLICE // max(1, len(self._patterns)))
 
     def has_more(self) -> bool:
-        """Looks at the next names. Returns whether there may be others."""
+        """Scans the next names. Returns whether more may remain."""
         names = list(islice(self._names, self._names_at_once))
         for text, pattern in self._patterns.items():
             self.found[text].update(filter(pattern.fullmatch, names))

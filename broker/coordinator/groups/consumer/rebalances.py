@@ -1,7 +1,7 @@
-"""What follows from a member's request: the next epoch of its group, a new target assignment, and the member's next
-step towards it.
+"""Rebalances a consumer group on a member's request: bumps the group epoch, computes a new target assignment, and
+reconciles the member.
 
-Nothing here changes a group. It makes the records that do, and a request has all its records in one batch. Counterpart:
+Nothing here changes a group. It creates the records that do, and all records of a request form one batch. Counterpart:
 the consumer half of GroupMetadataManager, TargetAssignmentBuilder.
 """
 

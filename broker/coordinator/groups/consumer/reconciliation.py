@@ -35,10 +35,11 @@ def reconcile(
     owners: Mapping[Uuid, Mapping[int, str]],
     has_new_subscription: bool,
 ) -> ConsumerMember:
-    """Returns the next state of a member, or the same one if it cannot go on.
+    """Returns the next state of a member, or the same one if it cannot continue.
 
     `subscribed` returns the ids of its topics. Nothing else is assigned, even if the target assignment is older than
-    the subscription. `owners` has the member that has each partition."""
+    the subscription. `owners` has the member that has each partition.
+    """
     match member.state:
         case MemberState.STABLE if member.epoch == target.epoch:
             return _without_unsubscribed(member, reported, subscribed()) if has_new_subscription else member
@@ -83,7 +84,7 @@ def _next(
             assigned.setdefault(topic_id, {}).update(dict.fromkeys(free, target.epoch))
     state = MemberState.UNRELEASED_PARTITIONS if is_waiting else MemberState.STABLE
     if (member.state, member.epoch, member.assigned) == (state, target.epoch, assigned):
-        return member  # It goes on waiting.
+        return member  # It continues waiting.
     return replace(member, state=state, epoch=target.epoch, previous_epoch=member.epoch, assigned=assigned, revoking={})
 
 

@@ -29,7 +29,7 @@ class ConsumerRequests:
     def heartbeat(
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
     ) -> Answer[ConsumerGroupHeartbeatResponse]:
-        """`hidden` returns those of some topics that the sender may not see."""
+        """`hidden` returns the given topics that the sender is not authorized to see."""
         if not self._shards.is_active:
             return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
         try:

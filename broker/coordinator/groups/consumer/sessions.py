@@ -82,7 +82,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         leaving = {member.member_id for member in members}
         remaining = [member for member in group.members.values() if member.member_id not in leaving]
         if may_downgrade(remaining, self._settings):
-            # The removal must not begin a new epoch: the present one is the generation that the classic members know.
+            # The removal must not begin a new epoch: the current one is the generation that the classic members know.
             return self.downgrade(group, remaining, reply, now_ms, must_rebalance=True)
         return super().remove(group, members, reply, now_ms, reason)
 

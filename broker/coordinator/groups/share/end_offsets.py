@@ -68,7 +68,8 @@ class EndOffsets:
         return found
 
     async def _ask(self, leader: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
-        from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse  # one node asks nobody
+        # a single node never needs it
+        from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 
         endpoint = self._endpoint_of(leader)
         if endpoint is None:

@@ -94,7 +94,7 @@ class _Heartbeat:
 
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
         """Returns the member as it was before the request. Its previous epoch is good, because the answer with its
-        present one may have been lost."""
+        current one may have been lost."""
         group, member_id, epoch = self._group, request.member_id, request.member_epoch
         size_max = self._groups.settings.share_group_size_max
         if member_id not in group.members and len(group.members) >= size_max:

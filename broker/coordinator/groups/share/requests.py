@@ -1,7 +1,7 @@
 """Routes share group requests from the handlers to the shard and to the share coordinator.
 
 A change of the state of partitions takes a step on the shard, calls to the share coordinator, and another step. One
-group has one such change under way, so a deletion never overtakes an initialization. No heartbeat waits for it.
+group has one such change in progress, so a deletion never overtakes an initialization. No heartbeat waits for it.
 Counterpart: the share half of GroupCoordinatorService.
 """
 

@@ -161,7 +161,7 @@ class StreamsHeartbeats:
             self._sessions.await_revocation(group.group_id, member)
         return member, delay
 
-    # ---- the answer
+    # ---- the response
 
     def _response(
         self, at: RebalanceContext, request: Request, step: _MemberUpdate, reported: Tasks | None

@@ -25,7 +25,7 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
     tags: Mapping[str, str] = {}
     assigned: Tasks = NO_TASKS
     revoking: Tasks = NO_TASKS
-    """The tasks that it has to give up, and may still use."""
+    """The tasks pending revocation, which it may still use."""
     active_since: Mapping[Task, int] = {}
     """The epoch in which it got each active task, whether assigned or to be given up."""
 

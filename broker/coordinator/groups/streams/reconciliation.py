@@ -34,8 +34,8 @@ class OtherOwners(NamedTuple):
 def reconcile(
     member: StreamsMember, target: TargetAssignment, reported: Tasks | None, others: OtherOwners
 ) -> StreamsMember:
-    """Returns the next state of a member, or the same one if it cannot go on. `reported` has the tasks that the member
-    says it holds, or None if it says nothing."""
+    """Returns the next state of a member, or the same one if it cannot continue. `reported` has the tasks that the
+    member says it holds, or None if it says nothing."""
     epoch = member.epoch
     match member.state:
         case MemberState.STABLE if epoch == target.epoch:
@@ -84,7 +84,7 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
     state = MemberState.STABLE if granted == wanted else MemberState.UNRELEASED_PARTITIONS
     assigned = _with_awaited(granted, has, wanted)
     if (member.state, member.epoch, has) == (state, target.epoch, assigned):
-        return member  # It goes on waiting.
+        return member  # It continues waiting.
     return replace(
         member,
         state=state,

@@ -1,8 +1,8 @@
 """The sticky assignor: it gives each member an equal share of the tasks, and leaves a task where its state is.
 
-An active task goes to its present member, else to a member with a copy of its state, else to the process with the
-least load. Standby copies of stateful tasks go the same way, and no process gets a task twice. A member keeps tasks
-only up to its share. Tags and racks do not count, as in Apache Kafka 4.4. Pure. Counterpart: StickyTaskAssignor.
+An active task goes to its current member, else to a member with a copy of its state, else to the process with the least
+load. Standby copies of stateful tasks go the same way, and no process gets a task twice. A member keeps tasks only up
+to its share. Tags and racks do not count, as in Apache Kafka 4.4. Pure. Counterpart: StickyTaskAssignor.
 """
 
 from __future__ import annotations
