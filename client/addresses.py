@@ -25,7 +25,7 @@ def parse_addresses(text: str) -> list[Address]:
     """Parses a list such as `host:9092,[::1]:9092`. A protocol prefix (`PLAINTEXT://`) is ignored, as in Kafka."""
     addresses = [_parse(entry.strip()) for entry in text.split(",") if entry.strip()]
     if not addresses:
-        raise ClientError("No bootstrap server is given: it must be HOST:PORT, or several with commas between")
+        raise ClientError("No bootstrap server is given: it must be HOST:PORT, or a comma-separated list of them")
     return list(dict.fromkeys(addresses))
 
 

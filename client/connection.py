@@ -37,7 +37,7 @@ PIECE_BYTES: Final = 1 << 20
 _CLOSED: Final = "it closed the connection without an answer"
 _WANTS_TLS: Final = "it wants TLS: set security.protocol=SSL or SASL_SSL in the file of --command-config"
 _OTHERS: Final = {
-    b"HTTP": "it speaks HTTP: this is no port for Kafka's clients",
+    b"HTTP": "it speaks HTTP: this is not a port for Kafka clients",
     b"\x15\x03\x01\x00": _WANTS_TLS,
     b"\x15\x03\x03\x00": _WANTS_TLS,
 }
@@ -179,7 +179,7 @@ class Connection:
         try:
             return decode_response(*sent, self._frame(until))
         except DecodeError as error:
-            raise ConnectionError(f"its answer cannot be read: {error}") from error
+            raise ConnectionError(f"its response cannot be parsed: {error}") from error
 
     def fileno(self) -> int:
         """Returns the descriptor, which becomes readable when a response arrives."""
@@ -199,7 +199,7 @@ class Connection:
         head = self._read_exactly(4, until)
         size = int.from_bytes(head, "big", signed=True)
         if not 0 <= size <= ANSWER_BYTES_MAX:
-            raise ConnectionError(_OTHERS.get(head, f"its answer is no answer of Kafka's: it begins with {head!r}"))
+            raise ConnectionError(_OTHERS.get(head, f"its response is not a Kafka response: it begins with {head!r}"))
         return self._read_exactly(size, until)
 
     def _read_exactly(self, size: int, until: float) -> bytes:

@@ -87,7 +87,7 @@ def with_remedy(error: ClientError) -> str:
     if isinstance(error, UnreachableError):
         return f"{error}; `{command('doctor')}` looks for the cause"
     if isinstance(error, RefusedError) and error.right is not None:
-        return f"{error}; {_LOG_IN}, or give the right: `barnabas acl allow User:NAME {error.right}`"
+        return f"{error}; {_LOG_IN}, or add the ACL: `barnabas acl allow User:NAME {error.right}`"
     remedy = _REMEDIES.get(error.code) if isinstance(error, RefusedError) else None
     return str(error) if remedy is None else f"{str(error).removesuffix('.')}; {remedy}"
 
@@ -98,7 +98,7 @@ def check(code: int, message: str | None = None, operation: str = "", **names: s
         raise RefusedError(code, message, operation, **names)
 
 
-_LOG_IN: Final = "log in as a user with this right, by --command-config"
+_LOG_IN: Final = "log in as a user with this permission (--command-config)"
 _REMEDIES: Final[dict[int, str]] = {
     ErrorCode.SECURITY_DISABLED: "set authorizer.class.name for all nodes first",
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: _LOG_IN,

@@ -46,7 +46,7 @@ def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordB
     """The producers whose records are skipped until their abort marker."""
     for batch in iter_batches(fetched.data, partial_tail=True):
         if checks_crc and not batch.is_valid_crc():
-            raise DecodeError(f"the batch at offset {batch.base_offset} is damaged: its checksum is another")
+            raise DecodeError(f"the batch at offset {batch.base_offset} is damaged: its checksum does not match")
         while aborted and aborted[0][0] <= batch.last_offset:
             aborting.add(heappop(aborted)[1])
         if batch.is_control:

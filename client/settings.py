@@ -70,7 +70,7 @@ def security_of(properties: Mapping[str, str]) -> Outgoing:
         # Kafka would ignore them and use PLAINTEXT, which is never the user's intent.
         raise ClientError(
             f"{wanted[0]} is set, and security.protocol is not: set it to SSL, "
-            "or to PLAINTEXT to leave the others aside, as Apache Kafka does"
+            "or to PLAINTEXT to ignore the others, as Apache Kafka does"
         )
     if protocol in ("", PLAINTEXT):
         return OPEN

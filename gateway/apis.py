@@ -106,7 +106,7 @@ def settings_without_login(client: Mapping[str, str]) -> Settings:
     from client.credentials.sasl_login import NoLogin
 
     try:
-        return Settings(security=Outgoing(protocol, client, login=NoLogin("only its visitors have logins")))
+        return Settings(security=Outgoing(protocol, client, login=NoLogin("only its users have credentials")))
     except CredentialsError as error:
         raise ClientError(f"security.protocol={protocol}: {error}") from None
 

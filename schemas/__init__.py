@@ -44,7 +44,7 @@ def parse(
     with translate_limit_errors(InvalidSchemaError):
         check_size(len(text), "schema")
         schema = _schema_class(schema_type)(text.removeprefix("\ufeff"), references, stored)
-        check_size(len(schema.text), "print of the schema")
+        check_size(len(schema.text), "canonical form of the schema")
     return schema
 
 

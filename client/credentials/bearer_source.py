@@ -121,7 +121,7 @@ class BearerSource:
             claims = json.loads(urlsafe_b64decode(body + "=" * (-len(body) % 4)))
             expires_ms = 1000 * float(claims["exp"])
         except (IndexError, ValueError, TypeError, KeyError, RecursionError):
-            raise ValueError("the answer is no JSON Web Token with an end") from None
+            raise ValueError("the response is not a JSON Web Token with an expiry time") from None
         now_ms = self._now_ms()
         if expires_ms <= now_ms:
             raise ValueError("the token has expired")
@@ -180,7 +180,7 @@ def _request_token(
     response = json.loads(fetch(url, urlencode(form).encode(), headers, new_context=new_context, timeout_s=timeout_s))
     token = response.get("access_token") if isinstance(response, dict) else None
     if not isinstance(token, str):
-        raise ValueError("the answer holds no access_token")
+        raise ValueError("the response has no access_token")
     return token
 
 

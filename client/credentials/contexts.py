@@ -46,7 +46,7 @@ def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     _limit(context, properties)
     if stores.key is None:
-        raise CredentialsError(f"{KEYSTORE}.location is not set: a listener of TLS needs a certificate and its key")
+        raise CredentialsError(f"{KEYSTORE}.location is not set: a TLS listener needs a certificate and its key")
     _load(context, stores.key)
     wanted = properties.get(CLIENT_AUTH, "none").strip().lower()
     if wanted not in _CLIENT_AUTH:
@@ -98,7 +98,9 @@ def _limit(context: ssl.SSLContext, properties: Properties) -> None:
         # Python cannot select TLS 1.3 suites: either all are enabled, or none.
         enabled = [version for version in enabled if (has_newer if version == "TLSv1.3" else bool(names))]
         if not enabled:
-            raise CredentialsError("ssl.cipher.suites has none that is served here for one of ssl.enabled.protocols")
+            raise CredentialsError(
+                "ssl.cipher.suites has no suite that is supported here for any of ssl.enabled.protocols"
+            )
         if names:
             context.set_ciphers(":".join(names))
     versions = sorted(_VERSIONS[version] for version in enabled)
@@ -137,7 +139,7 @@ def _nameless_file() -> IO[bytes]:
 
 def _why_no_key(error: ssl.SSLError, entry: KeyEntry) -> str:
     if error.reason == "KEY_VALUES_MISMATCH":
-        return "the private key is not that of the first certificate"
+        return "the private key does not match the first certificate"
     if "ENCRYPTED" in entry.key:
         if entry.password is None:
             return "the private key is encrypted, and ssl.key.password is not set"

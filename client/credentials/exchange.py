@@ -59,7 +59,7 @@ class ScramClient:
     def respond(self, challenge: bytes) -> bytes | None:
         step = next(self._steps, None)
         if step is None:
-            raise AuthenticationError(f"{self.mechanism}: the server went on after the end")
+            raise AuthenticationError(f"{self.mechanism}: the server continued after the exchange was complete")
         try:
             return step(challenge)
         except DecodeError as error:

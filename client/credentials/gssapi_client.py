@@ -67,7 +67,7 @@ class GssapiClient:
             self._has_chosen = True
             offered = self._context.unwrap(challenge).message
             if len(offered) != len(NO_LAYER) or not offered[0] & NO_LAYER[0]:
-                raise AuthenticationError("GSSAPI: the server wants a protection that is not served")
+                raise AuthenticationError("GSSAPI: the server requires an unsupported security layer")
             response: bytes = self._context.wrap(NO_LAYER + str(self._context.initiator_name).encode(), False).message
             return response
         except self._gssapi.exceptions.GSSError as error:

@@ -7,12 +7,12 @@ from typing import Final
 
 _CAUSES: Final = {
     "NO_SHARED_CIPHER": "there is no cipher suite that both sides know",
-    "UNSUPPORTED_PROTOCOL": "there is no version of TLS that both sides take",
-    "TLSV1_ALERT_PROTOCOL_VERSION": "there is no version of TLS that both sides take",
+    "UNSUPPORTED_PROTOCOL": "there is no TLS version that both sides support",
+    "TLSV1_ALERT_PROTOCOL_VERSION": "there is no TLS version that both sides support",
     "WRONG_VERSION_NUMBER": "it does not speak TLS",
     "HTTP_REQUEST": "it speaks HTTP",
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it shows no certificate, and ssl.client.auth is required",
-    "TLSV13_ALERT_CERTIFICATE_REQUIRED": "it wants a certificate of ours, and ssl.keystore is not set",
+    "TLSV13_ALERT_CERTIFICATE_REQUIRED": "it requires a client certificate, and ssl.keystore is not set",
     "TLSV1_ALERT_UNKNOWN_CA": "it does not trust the certificate of this side: its trust store lacks its issuer",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "it does not accept the certificate of this side",
     "SSLV3_ALERT_BAD_CERTIFICATE": "it does not accept the certificate of this side",

@@ -165,7 +165,7 @@ def _tokens_of(text: str) -> Iterator[_Token]:
         match = _TOKEN.match(text, position)
         if match is None:
             line = text.count("\n", 0, position) + 1
-            raise CredentialsError(f"line {line} cannot be read: put values with signs in them in double quotes")
+            raise CredentialsError(f"line {line} cannot be read: put values with special characters in double quotes")
         position = match.end()
         if match.lastgroup == "quoted":
             yield _Token("quoted", _ESCAPE.sub(_unescape, match[0][1:-1]))

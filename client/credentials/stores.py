@@ -185,7 +185,7 @@ def _binary_trusted(content: bytes, password: str | None) -> list[str]:
 def _read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
     if content[:1] != _SEQUENCE:
         raise ValueError(
-            "it is no key store of a known format. If keytool can read it, this makes one that is: "
+            "it is not a key store of a known format. If keytool can read it, this converts it: "
             "keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype pkcs12"
         )
     from client.credentials.pkcs12 import read_pkcs12

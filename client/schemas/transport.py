@@ -52,7 +52,7 @@ def _endpoint(url: str) -> Endpoint:
             raise ValueError
     except ValueError:
         shown = url.rpartition("@")[2]
-        raise ClientError(f"{shown!r} is no address of a Schema Registry: write it as http://HOST:PORT") from None
+        raise ClientError(f"{shown!r} is not a Schema Registry URL: write it as http://HOST:PORT") from None
     path = parts.path.rstrip("/")
     login = None if parts.username is None else basic(unquote(parts.username), unquote(parts.password or ""))
     shown = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{path}"

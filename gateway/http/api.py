@@ -57,7 +57,7 @@ def json_response(value: object, status: int = 200, content_type: str | None = N
 def decoded(data: bytes, kind: type[T]) -> T:
     """Returns JSON as a value of this kind: a msgspec.Struct, say, or `object`. Raises ApiError."""
     if not data.strip():
-        raise ApiError(422, "The request needs a body of JSON, and has none")
+        raise ApiError(422, "The request needs a JSON body")
     try:
         if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):  # Windows PowerShell saves files as UTF-16.
             data = data.decode("utf-16").encode()
@@ -153,7 +153,7 @@ class Request:
         self.held_bytes = size
         self._check_size(size)
         if self._api.held_bytes > HELD_BYTES_MAX:
-            raise ApiError(503, "Too many large requests are under way: try again in a moment")
+            raise ApiError(503, "Too many large requests are in progress: try again in a moment")
 
     async def is_abandoned(self) -> bool:
         """Returns whether the sender has closed the connection. The handler must have read the body."""

@@ -32,7 +32,7 @@ class ClientPool:
     def lend(self) -> Iterator[Client]:
         """Raises ClientError if the pool is exhausted."""
         if not self._free.acquire(timeout=WAIT_S):
-            raise ClientError(f"{CLIENTS_MAX} other requests are at work, and none has ended: try again in a moment")
+            raise ClientError(f"{CLIENTS_MAX} other requests are in progress: try again in a moment")
         try:
             since, client = self._take()
             is_usable = False

@@ -103,9 +103,7 @@ class Logins:
         if known is not None:
             return known
         if not self._free.acquire(timeout=WAIT_S):
-            raise UnreachableError(
-                f"{LOGINS_MAX} other logins are under way, and none has ended: try again in a moment"
-            )
+            raise UnreachableError(f"{LOGINS_MAX} other logins are in progress: try again in a moment")
         try:
             return self._recall(key) or self._remember(key, self._log_in(credentials))
         finally:

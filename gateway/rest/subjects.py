@@ -80,7 +80,7 @@ class Subjects:
             found = self._registry.look_up(subject, definition)
         if found is None:
             raise ApiError(
-                SERIALIZATION_FAILED, f"The schema is no version of the subject {subject}: register it there"
+                SERIALIZATION_FAILED, f"The schema is not a version of the subject {subject}: register it there"
             )
         return found
 

@@ -65,7 +65,7 @@ class _Encoder:
             self._blocks(type_.members[0], value, depth + 1)
         elif kind == "enum" and isinstance(value, str):
             if value not in type_.symbols:
-                raise MismatchError(f"is no symbol of the {type_}", value)
+                raise MismatchError(f"is not a symbol of the {type_}", value)
             self._long(type_.symbols[value])
         elif kind in ("bytes", "fixed") and isinstance(value, str | bytes):
             self._bytes(type_, value if isinstance(value, bytes) else _encoded(value, "latin-1"))

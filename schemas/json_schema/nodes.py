@@ -246,7 +246,7 @@ class Linker:
             node = start
             while "$ref" in node.keywords and node not in ending:
                 if node in chain:
-                    self._refuse((node.source["$ref"],), "is in a circle of '$ref' that never reaches a schema")
+                    self._refuse((node.source["$ref"],), "is in a cycle of '$ref' that never reaches a schema")
                     del node.keywords["$ref"]
                 else:
                     chain.add(node)

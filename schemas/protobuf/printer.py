@@ -224,7 +224,7 @@ def _braces(head: str, *sections: Iterable[str]) -> str:
 
 
 def _indented(text: str) -> str:
-    check_size(len(text), "print of the schema")
+    check_size(len(text), "canonical form of the schema")
     return "  " + text.removesuffix("\n").replace("\n", "\n  ") + "\n" if text else ""
 
 
@@ -234,7 +234,7 @@ def _joined(texts: Iterable[str]) -> str:
     size = 0
     for text in texts:
         size += len(text)
-        check_size(size, "print of the schema")
+        check_size(size, "canonical form of the schema")
         pieces.append(text)
     return "".join(pieces)
 

@@ -31,7 +31,7 @@ class Tokens:
     def __init__(self, text: str) -> None:
         self._source = text
         self._matches = _TOKEN.finditer(text)
-        self._budget = Budget(MAX_TOKENS, f"The schema has more than the limit of {MAX_TOKENS:,} words and signs.")
+        self._budget = Budget(MAX_TOKENS, f"The schema has more than the limit of {MAX_TOKENS:,} tokens.")
         self._position = self._counted = 0
         self._line = 1
         self.kind = self.text = ""

@@ -64,7 +64,7 @@ class Codec:
         ) as error:
             others = " The schema has other messages: name one." if name is None and len(self._names) > 1 else ""
             raise InvalidValueError(
-                f"The value is no {shown(self._names[indexes])}: {_cause(error)}.{others}"
+                f"The value is not a valid {shown(self._names[indexes])}: {_cause(error)}.{others}"
             ) from None
 
     def message_of(self, data: bytes) -> str:
@@ -98,7 +98,9 @@ class Codec:
             LookupError,
             OverflowError,
         ) as error:
-            raise InvalidValueError(f"The value is no {shown(self._names[indexes])}: {_cause(error)}.") from None
+            raise InvalidValueError(
+                f"The value is not a valid {shown(self._names[indexes])}: {_cause(error)}."
+            ) from None
 
     def _find(self, name: str | None) -> tuple[int, ...]:
         if not self._names:

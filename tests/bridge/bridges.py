@@ -232,7 +232,7 @@ def test_whoever_dies_the_bridge_goes_on(tmp_path: Path, cluster: Cluster, clien
     try:
         first.await_saying("ZooKeeper shows the cluster")
         second = BridgeProcess(tmp_path, address, cluster.bootstrap)
-        second.await_saying("another bridge works")
+        second.await_saying("another bridge is active")
 
         server.kill()
         first.await_saying("ZooKeeper does not answer")

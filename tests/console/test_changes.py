@@ -51,9 +51,9 @@ def test_a_topic_comes_changes_and_goes(served: Served) -> None:
 def test_a_refusal_keeps_what_was_typed_and_says_why(served: Served) -> None:
     for fields, why in (
         ({"name": "a/b"}, "a/b"),
-        ({"name": "ab", "partitions": "many"}, "is no number of partitions"),
+        ({"name": "ab", "partitions": "many"}, "is not a number of partitions"),
         ({"name": "ab", "settings": "retention.mss=5"}, "did you mean retention.ms?"),
-        ({"name": "ab", "settings": "retention"}, "is no setting"),
+        ({"name": "ab", "settings": "retention"}, "is not a setting"),
     ):
         answer = send(served.app, "/new-topic", **fields)
         assert answer.status == 400 and why in answer.text
@@ -78,7 +78,7 @@ def test_a_record_is_written_where_producers_put_its_key(served: Served) -> None
         assert "one\ntwo" in record and "trace" in record and "a=b" in record
     like = answer.headers["location"].removeprefix("/topics/written/records/").replace("/", "-")
     assert "one\ntwo" in ask(served.app, f"/topics/written/produce?like={like}").text
-    assert "is to be null" in send(served.app, "/topics/written/produce", value="x", **{"value-form": "null"}).text
+    assert "is set to null" in send(served.app, "/topics/written/produce", value="x", **{"value-form": "null"}).text
     assert "has no partition 7" in send(served.app, "/topics/written/produce", partition="7").text
     assert "did you mean written?" in send(served.app, "/topics/written/produce", to="writen").text
 
@@ -141,7 +141,7 @@ def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
             assert committed(client, "a b&c")[partition].offset == expected
         assert send(served.app, "/group/delete?id=a+b%26c").headers["location"] == "/groups"
         assert not committed(client, "a b&c")
-    assert "is no number" in ask(served.app, f"{group}&to=offset&at=x&topic=read").text
+    assert "is not a number" in ask(served.app, f"{group}&to=offset&at=x&topic=read").text
 
 
 def test_where_nothing_may_change_there_are_no_forms(served: Served) -> None:

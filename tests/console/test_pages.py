@@ -71,7 +71,7 @@ def test_a_reading_begins_at_an_offset_or_a_time(app: ASGIApp) -> None:
     assert whole(app, "/topics/orders?partition=0&from=offset&at=5") == everything[5:]
     assert whole(app, "/topics/orders?partition=0&from=time&at=1h") == everything
     assert whole(app, "/topics/orders?from=time&at=2090-01-01+10:00&zone=-05:00") == []
-    assert "is no time" in ask(app, "/topics/orders?from=time&at=soon").text
+    assert "is not a time" in ask(app, "/topics/orders?from=time&at=soon").text
 
 
 def test_a_search_finds_what_fits(app: ASGIApp) -> None:

@@ -56,7 +56,7 @@ WITH_DATA: Final = {
     f"/schema/delete?subject={_ODD}": MARKUP,
     f"/transaction/abort?id={_ODD}": MARKUP,
     "/transactions/hanging/abort?topic=ledger&partition=0&offset=0": "hangs in ledger-0",
-    "/access/users/new": "Once more",
+    "/access/users/new": "Confirm",
     f"/access/users/password?name={_ODD}": MARKUP,
     f"/access/users/delete?name={_ODD}": MARKUP,
     "/access/rights/new": "consume",
@@ -75,7 +75,7 @@ EMPTY: Final = {
     "/nodes/quorum": "active controller",
     "/nodes/directories": "Free",
     "/access/users": "New user",
-    "/access/rights": "Rights",
+    "/access/rights": "ACLs",
     "/access/quotas": "There are no quotas",
 }
 """The pages that every cluster has, with a text that they have in an empty one."""

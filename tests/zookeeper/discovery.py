@@ -115,7 +115,7 @@ def test_some_voters_with_empty_disks_join_again(brokers: Brokers, lost: int, tm
     until_voters(nodes)
     assert nodes[0].identity.cluster_id == cluster_id
     assert_has_records(nodes[0].bootstrap)
-    assert ("goes on as the only voter" in nodes[2].log_text()) == (lost == 2)
+    assert ("continues as the only voter" in nodes[2].log_text()) == (lost == 2)
     if lost == 2:
         assert_kafka_opens(nodes, tmp_path)
         shutil.rmtree(nodes[0].data)

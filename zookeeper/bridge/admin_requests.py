@@ -83,7 +83,7 @@ def _alter_quotas(request: Alter, client: Client) -> list[str]:
             try:
                 changes[key] = float(text)
             except ValueError:
-                raise InvalidRequestError(f"{key}={text} is no number") from None
+                raise InvalidRequestError(f"{key}={text} is not a number") from None
     deletions = [key for key in request.deletions if key not in MECHANISMS]
     if not changes and not deletions:
         raise InvalidRequestError(refused[0])

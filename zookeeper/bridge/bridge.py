@@ -74,7 +74,7 @@ class Bridge:
             if self.sync():
                 return max(PAUSE_S, self._took_s * SHARE_OF_TIME)
         except VersionConflictError as error:
-            self._report(f"changed by others meanwhile, so looking again: {error}")
+            self._report(f"znodes changed concurrently, so polling again: {error}")
         except DisconnectedError:
             self._last = None
             self._report("ZooKeeper does not answer; waiting")
@@ -92,7 +92,7 @@ class Bridge:
         if not self._session.is_active:
             self._last = None
             if not self._session.take_over(self._cluster_id):
-                self._report("another bridge works; waiting for its end")
+                self._report("another bridge is active; waiting for it to stop")
                 return True
         last, self._last = self._last, None
         changed = self._watcher.poll()

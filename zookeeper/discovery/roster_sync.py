@@ -107,7 +107,7 @@ class RosterSync:
             await self._follow(view)
         except DisconnectedError as error:
             self._bridging.stop()
-            self._report(f"{error}. The cluster goes on with the last addresses")
+            self._report(f"{error}. The cluster continues with the last addresses")
         is_settled = self._node.why_not_ready() is None and not view.waiting
         if is_settled and not self._has_advised:
             self._has_advised = True
@@ -121,7 +121,7 @@ class RosterSync:
                 raise StartupError(f"ZooKeeper at {self._link.access.address}: {step.reason}")
             case StandAside():
                 self._bridging.stop()
-                self._report(f"{step.reason}. This node goes on with the last addresses")
+                self._report(f"{step.reason}. This node continues with the last addresses")
                 await _in_thread(self._link.hide)
             case KeepRoster() if step.roster == view.roster or await _in_thread(self._link.write, step.roster):
                 self._was_listed = True
@@ -159,7 +159,7 @@ class RosterSync:
             await _in_thread(self._disk.remember, step.roster)
         if step.lost:
             logger.warning(
-                "voters %s have come back with empty disks, so this node goes on as the only voter, and they join "
+                "voters %s have come back with empty disks, so this node continues as the only voter, and they join "
                 "again. Changes of the metadata that only they had are lost",
                 ", ".join(map(str, step.lost)),
             )

@@ -112,9 +112,9 @@ def read_broker(file: Path) -> OldBroker:
 
 def broker_of(file: str, text: str, settings: Mapping[str, str]) -> OldBroker:
     if settings.get("process.roles"):
-        raise MigrationError(f"{file} is of a node that needs no ZooKeeper: it has process.roles")
+        raise MigrationError(f"{file} belongs to a node that needs no ZooKeeper: it has process.roles")
     if not zookeeper_keys(settings):
-        raise MigrationError(f"{file} is not of a broker with ZooKeeper: it has no zookeeper.connect")
+        raise MigrationError(f"{file} does not belong to a broker with ZooKeeper: it has no zookeeper.connect")
     protocols = _protocols(settings)
     listeners = settings.get("listeners") or _address(settings, "host.name", "port")
     advertised = settings.get("advertised.listeners")

@@ -36,7 +36,7 @@ def create(context: RequestContext) -> str:
     principal, name = fields["principal"].strip(), fields["name"].strip()
     operations = [word for word in (*ROLES, *OPERATION_WORDS) if fields[f"may-{word}"]]
     if not principal or not operations or not (name or fields["kind"] == "cluster"):
-        raise ClientError("A right needs a user, an operation, and the name of its resource")
+        raise ClientError("An ACL needs a user, an operation, and the name of its resource")
     resource = [fields["kind"]] if fields["kind"] == "cluster" else [fields["kind"], name]
     permission = Permission.DENY if fields["permission"] == "deny" else Permission.ALLOW
     try:
@@ -70,4 +70,4 @@ def _named(context: RequestContext) -> AclGroup:
     for acl in acls_in(context.client):
         if all(context.fields[key] == text for key, text in acl.fields.items()):
             return acl
-    raise UnknownNameError("There is no such right any more")
+    raise UnknownNameError("This ACL no longer exists")

@@ -71,7 +71,7 @@ def _reference(line: str) -> Reference:
     name, _, place = line.partition("=")
     subject, _, version = place.rpartition(":")
     if not name or not subject or not int_of(version.strip(), 0):
-        raise ClientError(f"{line!r} is no reference: write NAME=SUBJECT:VERSION, each on its own line")
+        raise ClientError(f"{line!r} is not a reference: write NAME=SUBJECT:VERSION, each on its own line")
     return Reference(name.strip(), subject.strip(), int(version))
 
 

@@ -52,7 +52,7 @@ def parse_cursor(text: str) -> Cursor:
     """Raises ClientError."""
     found = _FORM.fullmatch(text)
     if found is None:
-        raise ClientError("This address is not whole: open the topic again")
+        raise ClientError("This URL is incomplete: open the topic again")
     direction, step, spans = found.groups()
     parsed: dict[int, Span] = {}
     for each in filter(None, spans.split("_")):

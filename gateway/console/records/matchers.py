@@ -117,7 +117,7 @@ class Field:
         self._wanted = wanted[1:-1] if is_quoted else wanted
         self._number = None if is_quoted else _number(wanted)
         if self._sign in _ORDERS and self._number is None:
-            raise ClientError(f"{wanted!r} is no number, and {self._sign} compares numbers")
+            raise ClientError(f"{wanted!r} is not a number, and {self._sign} compares numbers")
         is_literal = self._sign in ("=", "==") and self._number is None
         needed = [self._wanted] * is_literal + [name for name in self._path if not name.isdecimal()][-1:]
         self._decode, self._pick, self._rest = _picking(self._path)

@@ -1,4 +1,4 @@
-// Keeps pages up to date. They work without it: it only follows links that a visitor could follow, and takes parts of
+// Keeps pages up to date. They work without it: it only follows links that a user could follow, and takes parts of
 // the pages behind them. `records.js` and `keys.js` build on it.
 "use strict";
 
@@ -20,7 +20,7 @@ async function pageAt(address, signal) {
 const problemIn = (page) => $(".problem[role=alert]", page)?.textContent ?? NO_ANSWER;
 const problem = (text) => Object.assign(document.createElement("p"), { className: "problem", textContent: text });
 
-// Times are shown in the visitor's zone.
+// Times are shown in the browser's time zone.
 
 const two = (number) => String(number).padStart(2, "0");
 const clockOf = (when) => `${two(when.getHours())}:${two(when.getMinutes())}:${two(when.getSeconds())}`;
@@ -40,7 +40,7 @@ function showTimes(within) {
 
 // Parts that change by themselves.
 
-// Takes the newer content. The keyboard's place, open details and the scroll stay, and selected text is left alone.
+// Takes the newer content. Focus, open details and the scroll position stay, and selected text is left alone.
 function renew(old, page) {
   const found = page.getElementById(old.id);
   const selection = getSelection();
@@ -87,7 +87,7 @@ async function keepLoaded(element) {
   }
 }
 
-// Charts show the moment under the pointer.
+// Charts show the sample under the pointer.
 
 let pointer = null;
 
@@ -120,7 +120,7 @@ function showFields(form) {
   }
 }
 
-// Addresses are short: they have no empty fields, and a zone only beside a time.
+// Keeps URLs short: no empty fields, and a zone only with a time.
 function addressOf(form) {
   const fields = new FormData(form);
   if (!["from", "to"].some((name) => fields.get(name) === "time")) fields.delete("zone");
@@ -182,7 +182,7 @@ function switchTheme() {
   const usual = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
   const theme = (document.documentElement.dataset.theme ?? usual) === "dark" ? "light" : "dark";
   document.documentElement.dataset.theme = theme;
-  // A visitor who switches back follows the system again.
+  // A user who switches back follows the system again.
   document.cookie = `barnabas-theme=${theme}; path=/; samesite=lax; max-age=${theme === usual ? 0 : 31536000}`;
 }
 

@@ -1,4 +1,4 @@
-// The list of records: rows that open, further pages, searches that go on by themselves, and live records.
+// The list of records: rows that open, further pages, searches that continue automatically, and live records.
 "use strict";
 
 const LIVE_ROWS_MAX = 500;
@@ -18,7 +18,7 @@ async function more(link) {
       if (way) showStop(true);
       if (way === "live") await pause(FOLLOW_MS);
       signal.throwIfAborted();
-      // New rows would push away the record that the visitor reads.
+      // New rows would push away the record that the user is reading.
       if (way === "live" && (document.hidden || $(".opened", body))) continue;
       const page = await pageAt(link.href, signal);
       if (!$("#more", page)) throw new Error(problemIn(page));

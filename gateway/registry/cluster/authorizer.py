@@ -47,7 +47,7 @@ class Authorizer:
             action, right = ("change", "write") if changes else ("read", "read")
             raise ApiError(
                 FORBIDDEN,
-                f"{user.name} may not {action} schemas: that takes the right to {right} topic {self._topic}",
+                f"{user.name} may not {action} schemas: that requires permission to {right} topic {self._topic}",
             )
 
     def _operations(self, user: AuthenticatedUser) -> int:

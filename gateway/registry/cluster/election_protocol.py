@@ -48,7 +48,7 @@ def identity_at(url: str, is_eligible: bool) -> Identity:
             return Identity(parts.hostname, parts.port or _PORTS[parts.scheme], is_eligible, parts.scheme)
     except ValueError:
         pass
-    raise ClientError(f"{url!r} is no address for a registry: write it as http://HOST:PORT")
+    raise ClientError(f"{url!r} is not a registry URL: write it as http://HOST:PORT")
 
 
 def identity_in(metadata: bytes) -> Identity | None:

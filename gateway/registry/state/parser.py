@@ -106,7 +106,7 @@ class Parser:
                 done[path.popitem()[0]] = version
                 continue
             if target in path:
-                raise invalid_schema(f"Its references form a circle through version {target[1]} of {target[0]!r}.")
+                raise invalid_schema(f"Its references form a cycle through version {target[1]} of {target[0]!r}.")
             found = self._find(*target)
             if found is None:
                 raise no_reference(*target)

@@ -199,8 +199,8 @@ def test_an_api_that_the_cluster_has_not_is_told() -> None:
     [
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "it speaks HTTP"),
         (b"\x15\x03\x03\x00\x02\x02\x46", "it wants TLS: set security.protocol=SSL"),
-        (b"\xff\xff\xff\xff....", "its answer is no answer of Kafka's"),
-        (b"\x00\x00\x00\x05\x00\x00\x00\x63\x00", "its answer cannot be read: got response 99 instead of"),
+        (b"\xff\xff\xff\xff....", "its response is not a Kafka response"),
+        (b"\x00\x00\x00\x05\x00\x00\x00\x63\x00", "its response cannot be parsed: got response 99 instead of"),
         (None, r"without an answer: it probably wants a login \(security.protocol=SASL_PLAINTEXT\)"),
     ],
 )
@@ -215,7 +215,7 @@ def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
     ("client", "cause"),
     [
         ({}, "wants TLS"),
-        (AUTHORITY.trust, "it wants a certificate of ours, and ssl.keystore is not set"),
+        (AUTHORITY.trust, "it requires a client certificate, and ssl.keystore is not set"),
         ({**AUTHORITY.trust, **Authority().identity("x")}, "it does not trust the certificate of this side"),
         (Authority().trust, "its certificate is not trusted: ssl.truststore lacks its issuer"),
     ],

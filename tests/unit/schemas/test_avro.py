@@ -235,7 +235,7 @@ def test_blocks_with_their_size_are_read() -> None:
         ("int", 2**31, "The value is 2147483648, which is not of type int."),
         (record(a=["null", {"type": "array", "items": record("S", b="int")}]), {"a": [{"b": "x"}]}, "'a[0].b' has 'x'"),
         (["int", "boolean"], "x", "fits no branch of [int, boolean]"),
-        (enum("A"), "B", "which is no symbol of the enum E"),
+        (enum("A"), "B", "which is not a symbol of the enum E"),
         (fixed(2), "a", "has 1 bytes, and the fixed F has 2"),
         ("bytes", "€", "U+20AC, which stands for no byte"),
         ("float", 1e300, "too large for a float"),

@@ -35,7 +35,7 @@ def test_blanks_do_not_count_and_the_order_of_keys_counts_until_it_is_normalized
         ({"pattern": "("}, "has the pattern '(', which is not valid: missing )"),
         ({"pattern": "(?R)"}, "has no groups that begin with '(?R'"),
         ({"$ref": "#/definitions/a"}, "refers to '#/definitions/a', which does not exist"),
-        ({"$ref": "#"}, "is in a circle of '$ref' that never reaches a schema"),
+        ({"$ref": "#"}, "is in a cycle of '$ref' that never reaches a schema"),
         ({"$ref": "http://["}, "in the place of a URI"),
     ],
 )

@@ -58,7 +58,7 @@ REFUSED: dict[str, tuple[Callable[[], object], str]] = {
     "many Avro types": (lambda: avro([record(f"T{n}") for n in range(10_000)]), "5,000 definitions"),
     "many JSON definitions": (lambda: json_schema(json_circle(10_000)), "5,000 definitions"),
     "many messages": (lambda: proto("".join(f"message T{n} {{}}" for n in range(10_000))), "5,000 definitions"),
-    "many tokens": (lambda: proto(";" * 500_000), "400,000 words and signs"),
+    "many tokens": (lambda: proto(";" * 500_000), "400,000 tokens"),
     "many references": (lambda: chain_of_references(1_001), "1,000 references"),
     "a long namespace": (lambda: avro(record("a" * 1000 + ".R")), "500 characters"),
     "a long package": (lambda: proto(f"package {'a' * 1000};"), "500 characters"),

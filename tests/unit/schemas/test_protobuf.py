@@ -339,7 +339,7 @@ def test_values_and_bytes_that_do_not_fit() -> None:
         ({"a": "x"}, "Failed to parse a field"),
         ([], "not an object"),
     ]:
-        with pytest.raises(InvalidValueError, match=f"The value is no 'M': .*{cause}"):
+        with pytest.raises(InvalidValueError, match=f"The value is not a valid 'M': .*{cause}"):
             schema.encode(value)
     with pytest.raises(InvalidValueError, match=re.escape("has no message 'N'; it has ['M']")):
         schema.encode({}, "N")

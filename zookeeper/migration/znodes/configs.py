@@ -29,7 +29,7 @@ def read_config(tree: Tree, path: str) -> dict[str, str]:
     """Returns the settings in any znode below /config."""
     config = read_object(tree, path).get("config", {})
     if not isinstance(config, dict) or not all(isinstance(value, str) for value in config.values()):
-        raise unreadable(path, "its config is no object with texts")
+        raise unreadable(path, "its config is not an object of strings")
     return config
 
 

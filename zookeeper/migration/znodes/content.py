@@ -43,20 +43,20 @@ def integer(path: str, content: Mapping[str, Any], name: str, default: int | Non
     if isinstance(value, str) and re.fullmatch(r"-?[0-9]{1,19}", value, re.ASCII):
         value = int(value)
     if not isinstance(value, int) or isinstance(value, bool):
-        raise unreadable(path, f"its {name} is no whole number")
+        raise unreadable(path, f"its {name} is not an integer")
     return value
 
 
 def text(path: str, content: Mapping[str, Any], name: str, default: str | None = None) -> str:
     value = content.get(name, default)
     if not isinstance(value, str):
-        raise unreadable(path, f"its {name} is no text")
+        raise unreadable(path, f"its {name} is not a string")
     return value
 
 
 def integers(path: str, value: object) -> tuple[int, ...]:
     if not isinstance(value, list) or any(not isinstance(each, int) or isinstance(each, bool) for each in value):
-        raise unreadable(path, "a list of brokers is none")
+        raise unreadable(path, "a list of brokers is invalid")
     return tuple(value)
 
 

@@ -60,7 +60,7 @@ def _number(path: str, name: str, value: str) -> float:
     try:
         return float(value)
     except ValueError:
-        raise unreadable(path, f"its {name} is no number") from None
+        raise unreadable(path, f"its {name} is not a number") from None
 
 
 def is_quota(text: str, value: float) -> bool:

@@ -36,7 +36,7 @@ def _credential(path: str, mechanism: str, text: str) -> ScramCredential:
         salt, stored_key, server_key = (b64decode(fields[name], validate=True) for name in _KEYS)
         return ScramCredential(salt, stored_key, server_key, int(fields["iterations"]))
     except (KeyError, ValueError):
-        raise unreadable(path, f"its {mechanism} is no credential") from None
+        raise unreadable(path, f"its {mechanism} is not a credential") from None
 
 
 def credential_text(credential: ScramCredential) -> str:

@@ -31,7 +31,7 @@ def _token(tree: Tree, path: str) -> DelegationToken:
     content = read_object(tree, path)
     renewers = content.get("renewers", [])
     if not isinstance(renewers, list) or not all(isinstance(renewer, str) for renewer in renewers):
-        raise unreadable(path, "its renewers are no texts")
+        raise unreadable(path, "its renewers are not strings")
     owner = text(path, content, "owner")
     return DelegationToken(
         owner=unquote_plus(owner),

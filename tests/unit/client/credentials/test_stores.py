@@ -36,7 +36,7 @@ def test_a_key_is_taken_where_python_makes_no_files_in_memory(
     server(INLINE)
     assert not [*tmp_path.iterdir()]
     other = AUTHORITY.issue().private_key_pem.bytes().decode()
-    with pytest.raises(CredentialsError, match="not that of the first certificate"):
+    with pytest.raises(CredentialsError, match="does not match the first certificate"):
         server({**INLINE, "ssl.keystore.key": other})
 
 
@@ -77,12 +77,12 @@ def test_without_stores_there_are_none() -> None:
         ({**INLINE, "ssl.keystore.certificate.chain": KEY}, r"certificate\.chain: there is no certificate in it"),
         ({"ssl.keystore.password": "x"}, r"ssl\.keystore\.location is not"),
         ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/no/such"}, "/no/such cannot be read: No such file"),
-        ({}, "a listener of TLS needs a certificate"),
+        ({}, "a TLS listener needs a certificate"),
         ({**INLINE, "ssl.client.auth": "maybe"}, "must be required, requested or none"),
         ({**INLINE, "ssl.enabled.protocols": "TLSv1.4"}, r"TLSv1\.4 is none of"),
         (
             {**INLINE, "ssl.enabled.protocols": "TLSv1.2", "ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"},
-            "has none that is served here",
+            "has no suite that is supported here",
         ),
     ],
 )
@@ -94,7 +94,7 @@ def test_a_mistake_is_told_by_its_key(properties: dict[str, str], message: str) 
 
 def test_a_key_of_another_certificate_is_told() -> None:
     other = AUTHORITY.issue().private_key_pem.bytes().decode()
-    with pytest.raises(CredentialsError, match="not that of the first certificate"):
+    with pytest.raises(CredentialsError, match="does not match the first certificate"):
         server({**INLINE, "ssl.keystore.key": other})
 
 

@@ -114,7 +114,7 @@ def test_a_body_is_read_as_json() -> None:
 @pytest.mark.parametrize(
     ("address", "body", "status", "words"),
     [
-        ("/thing", b"", 422, "has none"),
+        ("/thing", b"", 422, "needs a JSON body"),
         ("/thing", b"{}", 422, "`size`"),
         ("/thing", b"{", 400, "not JSON"),
         ("/anything", b'"\xff"', 400, "UTF-8"),

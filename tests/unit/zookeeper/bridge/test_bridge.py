@@ -261,7 +261,7 @@ def test_a_second_bridge_takes_over_when_the_first_one_ends(world: World) -> Non
     assert "orders" not in world.cluster.topics
     assert world.tool.read("/controller_epoch") == 2
     assert first.sync()
-    assert "another bridge works; waiting for its end" in world.said
+    assert "another bridge is active; waiting for it to stop" in world.said
 
 
 def test_whoever_was_taken_over_from_writes_nothing(world: World) -> None:

@@ -83,7 +83,7 @@ async def test_a_client_is_who_its_certificate_names() -> None:
             "the client's certificate is not trusted",
         ),
         (Outgoing("SSL", Authority().trust), "it does not trust the certificate of this side"),
-        (Outgoing("SSL", {**AUTHORITY.trust, "ssl.enabled.protocols": "TLSv1.2"}), "no version of TLS"),
+        (Outgoing("SSL", {**AUTHORITY.trust, "ssl.enabled.protocols": "TLSv1.2"}), "no TLS version"),
     ],
 )
 async def test_why_a_handshake_failed_is_told(client: Outgoing, cause: str, caplog: pytest.LogCaptureFixture) -> None:

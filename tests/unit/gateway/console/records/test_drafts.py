@@ -27,7 +27,7 @@ def test_every_byte_comes_back(data: bytes | None, headers: list[Header]) -> Non
 
 @pytest.mark.parametrize("line", ["name", '{"key": 1}', '{"key": "a=b"'])
 def test_a_line_that_is_no_header_is_named(line: str) -> None:
-    with pytest.raises(ClientError, match="is no header"):
+    with pytest.raises(ClientError, match="is not a header"):
         headers_in(line)
 
 
