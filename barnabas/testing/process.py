@@ -1,14 +1,14 @@
-"""The process of one node that serves tests: how it starts, is asked, and ends.
+"""Starts, queries and stops the process of one test node.
 
-It is a process of its own, so that clients that block work, and so that packages of this project, which have names
-such as `config`, never meet those of the user. It is told everything over a pair of sockets of which it has inherited
-one end (`channel.py`). When the other end closes, by whatever death, it removes its files and ends.
+The node has its own process, so that blocking clients work and this project's packages, with names such as `config`,
+never collide with the user's. It is controlled over an inherited socket pair (`channel.py`). When the other end closes
+for any reason, it removes its files and exits.
 
-It is in a process group of its own, since Ctrl-C in a terminal is for the tests, but in their session: where they
-die while it is paused, the kernel lets it go on, and it notices.
+It has its own process group, because Ctrl-C is meant for the tests, but shares their session: if they die while it is
+paused, the kernel resumes it and it notices.
 
-Processes that the tests have forked ask, pause and kill the same node. Its end is the business of the one that has
-started it: fixtures also end in a child.
+Forked test processes can query, pause and kill the same node. Only the process that started it stops it, because
+fixtures are also finalized in children.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from barnabas.node_messages import Failure, Request, Response, Start, Stop, fram
 from barnabas.testing import channel
 from barnabas.testing.errors import BrokerError
 
-__tracebackhide__ = True  # pytest shows the line of the test, and not how this works.
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 COMMAND: Final = "serve-tests"
@@ -44,11 +44,11 @@ ANSWER_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
 LOG_TAIL_BYTES: Final = 8000
 _FOREIGN: Final = ("COV_CORE_", "COVERAGE_PROCESS_", "PYTHONWARNINGS", "PYTHONASYNCIODEBUG", "PYTHONPATH")
-"""Variables of the tests that would slow the node down, or have it stumble over warnings or the user's modules."""
+"""Environment variables of the tests that would slow the node down, or break it by warnings or the user's modules."""
 
 
 class NodeProcess:
-    """One node, with `directory` for its data and its log. It may be started again after it has ended."""
+    """One node, with `directory` for its data and its log. It can be restarted."""
 
     def __init__(self, node_id: int, directory: Path) -> None:
         self.id = node_id
@@ -66,7 +66,7 @@ class NodeProcess:
             return False
         if os.getpid() == self._owner and self._process.poll() is not None:
             return False
-        return channel.is_open(self._channel)  # A process that is being killed closes it first, and ends later.
+        return channel.is_open(self._channel)  # A killed process closes the channel before it exits.
 
     @property
     def pid(self) -> int:
@@ -75,7 +75,7 @@ class NodeProcess:
         return self._process.pid
 
     def launch(self, start: Start) -> None:
-        """Starts the process. `await_ready` says when it serves."""
+        """Starts the process. `await_ready` waits until it is ready."""
         self._end()  # It may have ended by itself.
         self._owner = os.getpid()
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -95,16 +95,16 @@ class NodeProcess:
             )
         self._channel = ours
         self.is_paused = False
-        with suppress(OSError):  # A node that is gone already shows in `await_ready`.
+        with suppress(OSError):  # `await_ready` reports a node that has already exited.
             ours.sendall(framed(start))
 
     def await_ready(self) -> list[str]:
-        """Returns where clients find the node, once it serves."""
+        """Waits until the node is ready, and returns its client endpoints."""
         endpoints: list[str] = self._outcome(channel.receive, list[str], START_TIMEOUT_S, "start")
         return endpoints
 
     def ask(self, request: Request, expected: Any = None, timeout_s: float = ANSWER_TIMEOUT_S) -> Any:
-        """Returns the node's answer, which is of the expected type. Raises BrokerError."""
+        """Returns the node's response as the expected type. Raises BrokerError."""
         if self.is_paused:
             raise BrokerError(f"node {self.id} is paused, and does not answer")
         asking = partial(channel.ask, request)
@@ -122,7 +122,7 @@ class NodeProcess:
         try:
             answer = exchange(self._channel, time.monotonic() + timeout_s)
         except TimeoutError:
-            # It hangs, and the next test is to have one that does not.
+            # It hangs, and the next test needs a working node.
             self.kill()
             raise BrokerError(f"node {self.id} did not answer in {timeout_s:g} s ({what})\n{self.log_tail()}") from None
         except OSError:
@@ -136,40 +136,41 @@ class NodeProcess:
         how = "has ended" if code is None or code >= 0 else f"was killed by {signal.Signals(-code).name}"
         return BrokerError(f"node {self.id} {how}\n{self.log_tail()}")
 
-    # The end.
+    # Pausing and stopping.
 
     def pause(self) -> None:
         os.kill(self.pid, signal.SIGSTOP)
-        # The kernel wakes only what has really stopped, should the tests die now.
+        # If the tests die now, the kernel resumes the node only if it has actually stopped.
         self._await_stop()
         self.is_paused = True
 
     def _await_stop(self) -> None:
         """Waits until the process has stopped or ended."""
         assert self._process is not None
-        with suppress(ChildProcessError):  # This process has not started it, or another thread has seen its end.
+        with suppress(ChildProcessError):  # This process is not its parent, or another thread has reaped it.
             _, status = os.waitpid(self.pid, os.WUNTRACED)
             if not os.WIFSTOPPED(status):
-                self._process.returncode = os.waitstatus_to_exitcode(status)  # Nobody else is told any more.
+                # The exit status can be collected only once.
+                self._process.returncode = os.waitstatus_to_exitcode(status)
 
     def resume(self) -> None:
         os.kill(self.pid, signal.SIGCONT)
         self.is_paused = False
 
     def kill(self) -> None:
-        """Ends the process at once, as a power cut would. Its data stays."""
+        """Kills the process, and keeps its data."""
         if self._channel is not None and self.is_running:
             os.kill(self.pid, signal.SIGKILL)
             channel.wait_for_end(self._channel, time.monotonic() + STOP_TIMEOUT_S)
         self._end()
 
     def stop(self) -> None:
-        """Stops the node in good order. Its data stays."""
+        """Stops the node gracefully, and keeps its data."""
         self.ask(Stop())
         self._end()
 
     def remove(self) -> None:
-        """Ends the process, and removes all that it has written."""
+        """Stops the process and removes its data."""
         self._end()
         if self._log is not None:
             self._log.close()
@@ -178,9 +179,10 @@ class NodeProcess:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def _end(self) -> int | None:
-        """Closes the channel, which is what ends the process, and waits for that.
+        """Closes the channel, which makes the process exit, and waits for that.
 
-        In a process that has not started the node, only the copies are given up."""
+        A forked process only closes its own copies.
+        """
         ours, self._channel = self._channel, None
         process, self._process = self._process, None
         if ours is not None:
@@ -204,8 +206,8 @@ class NodeProcess:
         return 0 if self._log is None else os.fstat(self._log.fileno()).st_size
 
     def log_text(self, offset: int = 0) -> str:
-        """Returns what the node has said since its log had `offset` bytes. That is warnings and errors, unless the
-        configuration asks for more (barnabas.log.level)."""
+        """Returns the node's log from byte `offset`. It has only warnings and errors, unless barnabas.log.level is
+        lowered."""
         if self._log is None:
             return ""
         return os.pread(self._log.fileno(), max(self.log_size - offset, 0), offset).decode(errors="replace")
@@ -215,7 +217,7 @@ class NodeProcess:
 
 
 def _environment() -> dict[str, str]:
-    """Returns the variables for a node, which looks for modules only where ours lie."""
+    """Returns the environment of a node, whose module path has only this installation."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_FOREIGN)}
     needed = {str(Path(package.__file__).parents[1]) for package in (barnabas, msgspec) if package.__file__}
     path = sorted(needed - {*site.getsitepackages(), site.getusersitepackages()})

@@ -17,7 +17,7 @@ from protocol.errors import ErrorCode
 SLICE_S: Final = 0.2
 """The longest wait inside librdkafka, which delays Ctrl-C."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""After this many waits, a user who has interrupted the command is told why it is still running."""
+"""After this many waits, an interrupted command prints why it is still running."""
 ANY_PARTITION: Final = -1
 NOW: Final = 0
 

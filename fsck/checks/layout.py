@@ -21,7 +21,7 @@ _MEANINGS: Final = {
 class SegmentFiles(NamedTuple):
     base_offset: int
     names: dict[str, str]
-    """Its file names by suffix. Those from a finished compaction may still end with `.swap`."""
+    """Its file names by suffix. After a finished compaction they may still end with `.swap`."""
 
     @property
     def is_whole(self) -> bool:
