@@ -105,7 +105,7 @@ class Bundle:
         self.contents.append((name, len(data), what))
 
 
-def fill(
+def fill_bundle(
     bundle: Bundle, collector: SnapshotCollector, settings: Settings, logs: Sequence[Path], properties: Sequence[Path]
 ) -> None:
     """Adds all files to the bundle. The collector must have run."""

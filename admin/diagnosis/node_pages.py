@@ -67,15 +67,15 @@ def node_page(address: Address) -> NodePage | None:
 class NodePages:
     """The pages of a cluster's nodes, each fetched on demand."""
 
-    def __init__(self, client: Client, told: Sequence[Address]) -> None:
-        """`told` are the addresses that the user gave. Without any, they come from the brokers' settings."""
+    def __init__(self, client: Client, addresses: Sequence[Address]) -> None:
+        """`addresses` are given by the user, or else found in the brokers' settings."""
         self._client = client
-        self._told = told
+        self._addresses = addresses
 
     def of(self, broker: int) -> dict[str, Any]:
         """Returns the facts of a broker's node; empty if it is not Barnabas or is unreachable."""
-        if self._told:
-            pages = (node_page(address) for address in self._told)
+        if self._addresses:
+            pages = (node_page(address) for address in self._addresses)
             return next((each.facts for each in pages if each is not None and each.facts.get("node") == broker), {})
         resource = Resource(BROKER, str(broker))
         try:

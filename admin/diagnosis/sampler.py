@@ -44,7 +44,7 @@ class ClusterSampler:
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics of the last metadata."""
 
-    def look(self) -> OffsetSample:
+    def sample(self) -> OffsetSample:
         """Raises ClientError if no broker responds."""
         if self._looks % METADATA_EVERY_SAMPLES == 0:
             self._refresh()

@@ -195,12 +195,3 @@ class Snapshot(Struct):
     has_share_groups: bool = False
     unknown: dict[str, str] = {}
     """The reason why a part could not be collected, by its name."""
-
-
-def to_json(snapshot: Snapshot) -> bytes:
-    return msgspec.json.format(msgspec.json.encode(snapshot), indent=1)
-
-
-def from_json(text: bytes) -> Snapshot:
-    """Raises msgspec.ValidationError."""
-    return msgspec.json.decode(text, type=Snapshot)

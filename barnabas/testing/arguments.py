@@ -21,7 +21,7 @@ _CONTENT: Final = (bytes, bytearray, memoryview, str, NoneType)
 _SETTING: Final = (str, int, float, os.PathLike)
 
 
-def checked(method: Callable[P, T]) -> Callable[P, T]:
+def check_arguments(method: Callable[P, T]) -> Callable[P, T]:
     """Makes a method raise TypeError for arguments that contradict its annotations. It does not check the contents of
     containers: `header_pairs` and `setting_texts` do."""
     signature = inspect.signature(method)
@@ -46,7 +46,7 @@ def checked(method: Callable[P, T]) -> Callable[P, T]:
     return call
 
 
-def encoded(content: bytes | str | None) -> bytes | None:
+def to_bytes(content: bytes | str | None) -> bytes | None:
     return content.encode() if isinstance(content, str) else None if content is None else bytes(content)
 
 
@@ -57,7 +57,7 @@ def header_pairs(headers: Mapping[str, Any] | Iterable[Any]) -> list[tuple[str, 
             raise _wrong_type("headers", pair, "pairs of str and bytes | str | None")
         if not isinstance(pair[1], _CONTENT):
             raise _wrong_type(f"header {pair[0]!r}", pair[1], "bytes | str | None")
-    return [(name, encoded(content)) for name, content in pairs]
+    return [(name, to_bytes(content)) for name, content in pairs]
 
 
 def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:

@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Self
 
 from barnabas.node_messages import Reset
-from barnabas.testing.arguments import checked, setting_texts
+from barnabas.testing.arguments import check_arguments, setting_texts
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
@@ -25,7 +25,7 @@ class Broker(Helpers):
     It exits with the process that started it, even if that process is killed.
     """
 
-    @checked
+    @check_arguments
     def __init__(self, config: Mapping[str, str] | None = None) -> None:
         """`config` has keys of a `server.properties`."""
         self._config = setting_texts(config)

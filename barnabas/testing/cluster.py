@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import Final, Self
 
 from barnabas.node_messages import ActiveController, Cut
-from barnabas.testing.arguments import checked, setting_texts
+from barnabas.testing.arguments import check_arguments, setting_texts
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
@@ -25,7 +25,7 @@ class Cluster(Helpers):
     with Cluster(3) as cluster:
         cluster.kill(cluster.leader("orders"))"""
 
-    @checked
+    @check_arguments
     def __init__(self, nodes: int = 3, config: Mapping[str, str] | None = None) -> None:
         """`config` has keys of a `server.properties`, for all nodes."""
         if nodes < 1:
@@ -47,7 +47,7 @@ class Cluster(Helpers):
         """The addresses of all nodes, running or not."""
         return ",".join(endpoint for member in self._all.by_id.values() for endpoint in member.endpoints[:1])
 
-    @checked
+    @check_arguments
     def start(self, *nodes: int) -> Self:
         """Restarts killed or stopped nodes with their data; without arguments, all that are not running."""
         if self._nodes is None:
@@ -69,7 +69,7 @@ class Cluster(Helpers):
         if members is not None:
             members.close()
 
-    @checked
+    @check_arguments
     def leader(self, topic: str, partition: int = 0) -> int:
         """Waits until a partition has a leader that clients can reach, and returns its id."""
         leaders = self._leaders(topic)
@@ -107,7 +107,7 @@ class Cluster(Helpers):
         self._member(node).process.resume()
         self._apply_cuts()
 
-    @checked
+    @check_arguments
     def cut(self, one: int, other: int) -> None:
         """Partitions the network between two nodes."""
         self._member(one), self._member(other)
@@ -116,7 +116,7 @@ class Cluster(Helpers):
         self._cuts.add(frozenset((one, other)))
         self._apply_cuts()
 
-    @checked
+    @check_arguments
     def cut_off(self, node: int, *, clients: bool = True) -> None:
         """Isolates a node from all others and, by default, from clients, whose requests get no response."""
         self._member(node)
@@ -142,7 +142,7 @@ class Cluster(Helpers):
             raise BrokerError("the cluster has not been started")
         return self._nodes
 
-    @checked
+    @check_arguments
     def _member(self, node: int) -> Member:
         if node not in self._all.by_id:
             raise ValueError(f"there is no node {node}; the nodes are {', '.join(map(str, self.nodes))}")

@@ -31,7 +31,7 @@ from barnabas.node_messages import (
     Shares,
     Topics,
 )
-from barnabas.testing.arguments import checked, encoded, header_pairs, setting_texts
+from barnabas.testing.arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.members import Member
 
@@ -73,7 +73,7 @@ class Helpers(ABC):
         """The URL of a REST proxy. It starts at its first request."""
         return f"http://{self._first.rest_port}"
 
-    @checked
+    @check_arguments
     def decode(self, data: bytes | None) -> Any:
         """Decodes a key or value with a schema id into JSON-like objects: `decode(record.value)`. None stays None.
 
@@ -83,7 +83,7 @@ class Helpers(ABC):
             return None
         return json.loads(self._first.process.ask(Decode(self.schema_registry_url, bytes(data)), bytes))
 
-    @checked
+    @check_arguments
     def encode(
         self,
         value: str | float | bool | dict[str, Any] | list[Any] | None,
@@ -103,7 +103,7 @@ class Helpers(ABC):
 
     # Records.
 
-    @checked
+    @check_arguments
     def create_topic(
         self, name: str, partitions: int = 1, *, replication_factor: int = -1, config: Mapping[str, str] | None = None
     ) -> None:
@@ -111,7 +111,7 @@ class Helpers(ABC):
         request = CreateTopic(name, partitions, replication_factor, setting_texts(config))
         self._first.process.ask(request)
 
-    @checked
+    @check_arguments
     def produce(
         self,
         topic: str,
@@ -127,7 +127,7 @@ class Helpers(ABC):
         Strings are encoded as UTF-8. Without a partition, equal keys go to the same partition, and records without a
         key to the first.
         """
-        content = encoded(key), encoded(value), header_pairs(headers)
+        content = to_bytes(key), to_bytes(value), header_pairs(headers)
         at_ms = time.time_ns() // 1_000_000 if timestamp is None else timestamp
         partitions = len(self._leaders(topic, creates=True))
         if partition is None:
@@ -144,7 +144,7 @@ class Helpers(ABC):
         offset = _retry(write, f"the leader of {topic}-{partition} keeps changing")
         return Record(topic, partition, offset, at_ms, *content)
 
-    @checked
+    @check_arguments
     def records(self, topic: str, *, uncommitted: bool = False) -> list[Record]:
         """Returns all records of a topic, ordered by partition and offset. A missing topic has none.
 
@@ -156,24 +156,24 @@ class Helpers(ABC):
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
         """Waits until a topic has at least `count` records, and returns all of them. Raises TimeoutError."""
-        return _blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
+        return _run_blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
 
     async def wait_for_records_async(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
         """The async variant, which lets other tasks run while it waits."""
-        return await _awaited(self._until_records(topic, count, timeout, uncommitted))
+        return await _run_async(self._until_records(topic, count, timeout, uncommitted))
 
     # Groups.
 
-    @checked
+    @check_arguments
     def configure_group(self, group: str, config: Mapping[str, str]) -> None:
         """Sets keys of groups, such as `share.auto.offset.reset`. The group need not exist yet."""
         request = ConfigureGroup(group, setting_texts(config))
         for member in self._members or [self._first]:  # Each node responds once it has applied the change.
             member.process.ask(request)
 
-    @checked
+    @check_arguments
     def committed(self, group: str) -> dict[tuple[str, int], int]:
         """Returns a group's committed offsets, by topic and partition. Each is the offset of the next record to read;
         for a share group, of the first that is neither accepted nor archived."""
@@ -181,7 +181,7 @@ class Helpers(ABC):
             return {partition: share.start_offset for partition, share in shares.items()}
         return _retry(lambda: self._committed(group), f"no node coordinates group {group}")
 
-    @checked
+    @check_arguments
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
         """Returns the number of records that a group has not committed yet, by topic and partition.
 
@@ -202,15 +202,15 @@ class Helpers(ABC):
 
     def wait_until_consumed(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
         """Waits until a group has committed all records of a topic. Raises TimeoutError."""
-        _blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
+        _run_blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
 
     async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
         """The async variant, which lets other tasks run while it waits."""
-        await _awaited(self._until_consumed(topic, group, timeout))
+        await _run_async(self._until_consumed(topic, group, timeout))
 
     # Faults.
 
-    @checked
+    @check_arguments
     def fail(self, api: str | int, error: str | int, *, times: int | None = 1, client_id: str | None = None) -> None:
         """Fails the next requests of an API: `fail("Produce", "NOT_LEADER_OR_FOLLOWER", times=3)`.
 
@@ -219,12 +219,12 @@ class Helpers(ABC):
         """
         self._add(Fault(str(api), error=str(error), times=times, client_id=client_id))
 
-    @checked
+    @check_arguments
     def delay(self, api: str | int, seconds: float, *, times: int | None = None, client_id: str | None = None) -> None:
         """Delays requests of an API before they are processed."""
         self._add(Fault(str(api), delay_s=seconds, times=times, client_id=client_id))
 
-    @checked
+    @check_arguments
     def disconnect(
         self, api: str | int, *, is_late: bool = False, times: int | None = 1, client_id: str | None = None
     ) -> None:
@@ -260,7 +260,7 @@ class Helpers(ABC):
         """Returns how many bytes the log of each node has."""
         return {member.id: member.process.log_size for member in self._all_members}
 
-    @checked
+    @check_arguments
     def log_text(self, node: int = 1, offset: int = 0) -> str:
         """Returns a node's warnings and errors from byte `offset` of its log. Set `barnabas.log.level=info` for
         more."""
@@ -327,7 +327,7 @@ class Helpers(ABC):
                 return {(topic, partition): offset for topic, partition, offset in sorted(found)}
         return None
 
-    @checked
+    @check_arguments
     def _until_records(
         self, topic: str, count: int, timeout: float, uncommitted: bool
     ) -> Generator[None, None, list[Record]]:
@@ -338,7 +338,7 @@ class Helpers(ABC):
             yield
         return records
 
-    @checked
+    @check_arguments
     def _until_consumed(self, topic: str, group: str, timeout: float) -> Generator[None, None, None]:
         deadline_s = time.monotonic() + timeout
         while rest := sum(self.lag(group, topic).values()):
@@ -357,7 +357,7 @@ def _retry(attempt: Callable[[], T | None], problem: str) -> T:
     return found
 
 
-def _blocking(steps: Generator[None, None, T], twin: str) -> T:
+def _run_blocking(steps: Generator[None, None, T], twin: str) -> T:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -374,7 +374,7 @@ def _blocking(steps: Generator[None, None, T], twin: str) -> T:
         time.sleep(PAUSE_S)
 
 
-async def _awaited(steps: Generator[None, None, T]) -> T:
+async def _run_async(steps: Generator[None, None, T]) -> T:
     while True:
         try:
             next(steps)

@@ -142,12 +142,12 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
 
 def bootstrap_of(options: argparse.Namespace) -> str:
     """Returns the bootstrap servers."""
-    told: str | None = options.bootstrap_server or os.environ.get(BOOTSTRAP)
-    if not told and options.command_config is not None:
-        told = read_properties(options.command_config).get("bootstrap.servers")
-        if not told and (node := node_file(options.command_config)) is not None:
-            told = node.brokers()
-    return told or DEFAULT_BOOTSTRAP
+    servers: str | None = options.bootstrap_server or os.environ.get(BOOTSTRAP)
+    if not servers and options.command_config is not None:
+        servers = read_properties(options.command_config).get("bootstrap.servers")
+        if not servers and (node := node_file(options.command_config)) is not None:
+            servers = node.brokers()
+    return servers or DEFAULT_BOOTSTRAP
 
 
 def client_of(

@@ -182,9 +182,11 @@ def _describe(client: Client, kind: str, name: str | None, *, is_all: bool) -> N
             else f"{which} configs for {kind[:-1]} {escape(each)} are:"
         )
         for entry in _entries(client, kind, each, is_all=is_all):
-            synonyms = ", ".join(f"{_SOURCES.get(it.source)}:{it.name}={_shown(it.value)}" for it in entry.synonyms)
+            synonyms = ", ".join(
+                f"{_SOURCES.get(it.source)}:{it.name}={_format_value(it.value)}" for it in entry.synonyms
+            )
             sensitive = str(entry.is_sensitive).lower()
-            print(f"  {entry.name}={_shown(entry.value)} sensitive={sensitive} synonyms={{{synonyms}}}")
+            print(f"  {entry.name}={_format_value(entry.value)} sensitive={sensitive} synonyms={{{synonyms}}}")
 
 
 def _names(client: Client, kind: str) -> Iterable[str]:
@@ -252,5 +254,5 @@ def listed_settings(text: str) -> dict[str, str]:
     return {key.strip(): re.sub(r"[\[\]]", "", value).strip() for key, value in pairs}
 
 
-def _shown(value: str | None) -> str:
+def _format_value(value: str | None) -> str:
     return "null" if value is None else escape(value)

@@ -74,7 +74,7 @@ class LineReader:
             return first, after
         if self._ignore_error:
             return None, rest
-        raise ClientError(f"No {name} found on line number {self._number}: '{_shown(line)}'")
+        raise ClientError(f"No {name} found on line number {self._number}: '{_format_text(line)}'")
 
     def _headers(self, text: bytes) -> Headers:
         headers: Headers = []
@@ -82,7 +82,7 @@ class LineReader:
             name, found, value = pair.partition(self._headers_key_separator)
             if not found and not self._ignore_error:
                 raise ClientError(
-                    f"No header key separator found in pair '{_shown(pair)}' on line number {self._number}"
+                    f"No header key separator found in pair '{_format_text(pair)}' on line number {self._number}"
                 )
             if name == self._null_marker:
                 raise ClientError(f"The key of a header may not be null, as it is on line number {self._number}")
@@ -127,5 +127,5 @@ def _is_true(text: str) -> bool:
     return text.strip().lower() == "true"
 
 
-def _shown(text: bytes) -> str:
+def _format_text(text: bytes) -> str:
     return text.decode(errors="backslashreplace")

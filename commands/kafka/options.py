@@ -114,7 +114,7 @@ class Options:
 
     def rows(self) -> list[tuple[str, str]]:
         """Returns each option with its value placeholder and its help."""
-        return [(_shown(option), option.help) for option in self._options.values()]
+        return [(_format_option(option), option.help) for option in self._options.values()]
 
     def _option(self, name: str) -> Option:
         if name in self._options:
@@ -149,7 +149,7 @@ def _check_number(name: str, value: str) -> None:
         raise UsageError(f"Cannot parse argument '{escape(value)}' of option {name}") from None
 
 
-def _shown(option: Option) -> str:
+def _format_option(option: Option) -> str:
     match option.takes:
         case ValueMode.NOTHING:
             return f"--{option.name}"

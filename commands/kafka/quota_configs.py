@@ -41,7 +41,7 @@ def describe(client: Client, kinds: Sequence[str], names: Sequence[str]) -> None
     wanted = {_KINDS[kind].type: None if name == DEFAULT else name for kind, name in zip(kinds, names, strict=False)}
     found = describe_quotas(client, {**{_KINDS[kind].type: ANYONE for kind in kinds}, **wanted})
     for entity, quotas in hash_order(found, lambda each: _hash(each[0])):
-        parts = [_shown(kind, entity[kind.type]) for kind in _KINDS.values() if kind.type in entity]
+        parts = [_format_entity(kind, entity[kind.type]) for kind in _KINDS.values() if kind.type in entity]
         values = [f"{key}={format_double(quotas[key])}" for key in hash_order(quotas, java_string_hash)]
         print(f"Quota configs for {', '.join(parts)} are {', '.join(values)}")
 
@@ -61,7 +61,7 @@ def alter(
     alter_quotas(client, entity, {key: _number(key, text) for key, text in added.items()}, deleted)
 
 
-def _shown(kind: _Kind, name: str | None) -> str:
+def _format_entity(kind: _Kind, name: str | None) -> str:
     return f"the default {kind.shown}" if name is None else f"{kind.shown} '{escape(name)}'"
 
 

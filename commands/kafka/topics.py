@@ -139,7 +139,7 @@ _FITTING: Final = {
 
 
 def _list(client: Client, options: ParsedOptions) -> None:
-    print("\n".join(map(escape, _wanted(client, options))))
+    print("\n".join(map(escape, _match_topics(client, options))))
 
 
 def _create(client: Client, options: ParsedOptions) -> None:
@@ -171,7 +171,7 @@ def _create(client: Client, options: ParsedOptions) -> None:
 
 
 def _alter(client: Client, options: ParsedOptions) -> None:
-    names = _existing(client, options)
+    names = _require_topics(client, options)
     if not names:
         return
     total = options.number("partitions")
@@ -185,19 +185,19 @@ def _alter(client: Client, options: ParsedOptions) -> None:
 
 
 def _delete(client: Client, options: ParsedOptions) -> None:
-    names = _existing(client, options)
+    names = _require_topics(client, options)
     if names:
         delete_topics(client, names)
 
 
 def _describe(client: Client, options: ParsedOptions) -> None:
-    names = _existing(client, options)
+    names = _require_topics(client, options)
     limit = options.number("partition-size-limit-per-response")
     topics = describe_topics(client, names, PAGE_PARTITIONS if limit is None else limit)
     configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
     moving = reassignments_if_available(client) if topics else {}
     alive = frozenset(client.view().nodes) if options.has("unavailable-partitions") else frozenset()
-    is_chosen = _chosen(options, alive)
+    is_chosen = _partition_filter(options, alive)
     for topic in hash_order(topics, lambda topic: topic.name, len(topics)):
         entries = hash_order(configs.get(Resource(TOPIC, topic.name), ()), lambda entry: entry.name)
         own = [entry for entry in entries if entry.config_source != DEFAULT]
@@ -221,7 +221,7 @@ _ACTIONS: Final[dict[str, Callable[[Client, ParsedOptions], None]]] = {
 }
 
 
-def _chosen(
+def _partition_filter(
     options: ParsedOptions, alive: frozenset[int]
 ) -> Callable[[Partition, int, Reassignment | None], bool] | None:
     """Returns the filter for partitions, if there is one: a partition must belong to one of the requested reports."""
@@ -280,16 +280,16 @@ def _replication_factor(partition: Partition, move: Reassignment | None) -> int:
     return len(partition.replicas)
 
 
-def _existing(client: Client, options: ParsedOptions) -> list[str]:
+def _require_topics(client: Client, options: ParsedOptions) -> list[str]:
     """Returns the matching topics. It is an error if a name was given and none matches."""
-    names = _wanted(client, options)
+    names = _match_topics(client, options)
     topic = options.value("topic")
     if topic and not names and not options.has("if-exists"):
         raise ValueError(f"Topic '{topic}' does not exist as expected")
     return names
 
 
-def _wanted(client: Client, options: ParsedOptions) -> list[str]:
+def _match_topics(client: Client, options: ParsedOptions) -> list[str]:
     names = topic_names(client)
     if options.has("exclude-internal"):
         names = [name for name in names if name not in INTERNAL]

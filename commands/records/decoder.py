@@ -33,9 +33,9 @@ class RecordDecoder:
         return lambda records: print_records(_DecodedRecords(records, self))
 
     def column(self, column: list[Data], topic: str, part: str) -> list[Data]:
-        return [data if not data or data[0] else self._decoded(data, topic, part) for data in column]
+        return [data if not data or data[0] else self._decode(data, topic, part) for data in column]
 
-    def _decoded(self, data: bytes, topic: str, part: str) -> bytes:
+    def _decode(self, data: bytes, topic: str, part: str) -> bytes:
         if schema_id_in(data) is None or self._serde is None:
             return data
         decoded = self._serde.decode(data, (topic, part))

@@ -50,10 +50,10 @@ class RecordEncoder:
             self._key = _encoder(options, registry, "key", *key) if any(key) else None
             self._value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
-    def encoded(self, drafts: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
+    def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
         """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
-        for number, draft in enumerate(drafts, 1):
-            key, value, part = draft.key, draft.value, "key"
+        for number, record in enumerate(records, 1):
+            key, value, part = record.key, record.value, "key"
             if self._value and not key and value is not None and not value.strip():
                 continue
             try:
@@ -62,7 +62,7 @@ class RecordEncoder:
                 value = self._value.value(value) if self._value and value is not None else value
             except SerializationError as error:
                 raise ClientError(f"Record {number}: its {part} does not match the schema: {error}") from None
-            yield draft._replace(key=key, value=value)
+            yield record._replace(key=key, value=value)
 
 
 def _encoder(

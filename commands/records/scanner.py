@@ -70,10 +70,10 @@ class _Input:
         if data.endswith(end):
             return data.removesuffix(end)
         if len(data) == RECORD_BYTES_MAX:
-            raise ClientError(f"{_shown(end)} does not come in {RECORD_BYTES_MAX} bytes")
+            raise ClientError(f"{_format_text(end)} does not come in {RECORD_BYTES_MAX} bytes")
         if is_last and data:
             return data
-        raise TruncatedInputError(f"has no {_shown(end)}")
+        raise TruncatedInputError(f"has no {_format_text(end)}")
 
     def everything(self) -> bytes:
         data = self._source.exactly(RECORD_BYTES_MAX)
@@ -99,8 +99,8 @@ class _Input:
         if data == text or (is_last and not data):
             return
         if text.startswith(data):
-            raise TruncatedInputError(f"has no {_shown(text)}")
-        raise ClientError(f"{_shown(data)} is where {_shown(text)} should be")
+            raise TruncatedInputError(f"has no {_format_text(text)}")
+        raise ClientError(f"{_format_text(data)} is where {_format_text(text)} should be")
 
 
 class MemorySource:
@@ -134,7 +134,7 @@ def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
     Raises TemplateError if the format leaves the end of a field ambiguous.
     """
     last = parts[-1]
-    if isinstance(last, Text) and not any(isinstance(part, Field) and _tells_size(part) for part in parts):
+    if isinstance(last, Text) and not any(isinstance(part, Field) and _is_size_field(part) for part in parts):
         return _records(source, _within(last.text, _steps(parts[:-1])))
     steps = _steps(parts)
     return _records(source, lambda taken: _record(taken, steps))
@@ -145,7 +145,7 @@ def check_scannable(parts: Sequence[Part]) -> None:
     _steps(parts)
 
 
-def _tells_size(field: Field) -> bool:
+def _is_size_field(field: Field) -> bool:
     return field.form in INTEGER_FORMS or field.item in SIZE_OF or field.item is Item.HEADER_COUNT
 
 
@@ -157,7 +157,7 @@ def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRe
         try:
             return _record(_Input(MemorySource(text), is_begun=True), steps)
         except TruncatedInputError as error:
-            raise ClientError(f"{_shown(text)} {error}") from None
+            raise ClientError(f"{_format_text(text)} {error}") from None
 
     return record
 
@@ -216,19 +216,19 @@ def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:
             case Headers(inside) if inside is not None:
                 if Item.HEADER_COUNT not in known:
                     raise TemplateError("%h{...} needs %H before it, the number of headers")
-                steps.append(_repeated(_steps(inside, is_inside=True)))
+                steps.append(_repeat_step(_steps(inside, is_inside=True)))
             case Field(item, form) if form in INTEGER_FORMS:
                 known.add(item)
                 steps.append(_binary(item, form))
             case Field(item, "") if _SIZES.get(item) in known:
-                steps.append(_sized(item))
+                steps.append(_sized_step(item))
             case Field() | Headers():
                 is_bounded = False
                 if end is None and (following is not None or is_inside):
                     raise TemplateError("its end is ambiguous: put some text after it, or its size before it")
                 if isinstance(part, Field):
                     known.add(part.item)
-                steps.append(_bounded(part, end, is_last=is_last))
+                steps.append(_delimited_step(part, end, is_last=is_last))
         index += 1 if is_bounded or end is None else 2
     return steps
 
@@ -237,7 +237,7 @@ def _literal(text: bytes, *, is_last: bool) -> _Step:
     return lambda taken, found: taken.literal(text, is_last=is_last)
 
 
-def _repeated(steps: Sequence[_Step]) -> _Step:
+def _repeat_step(steps: Sequence[_Step]) -> _Step:
     def step(taken: _Input, found: _PartialRecord) -> None:
         for _ in range(found.numbers[Item.HEADER_COUNT]):
             header = _PartialRecord()
@@ -259,7 +259,7 @@ def _binary(item: Item, form: str) -> _Step:
     return step
 
 
-def _sized(item: Item) -> _Step:
+def _sized_step(item: Item) -> _Step:
     size_item = _SIZES[item]
 
     def step(taken: _Input, found: _PartialRecord) -> None:
@@ -269,7 +269,7 @@ def _sized(item: Item) -> _Step:
     return step
 
 
-def _bounded(part: Field | Headers, end: bytes | None, *, is_last: bool) -> _Step:
+def _delimited_step(part: Field | Headers, end: bytes | None, *, is_last: bool) -> _Step:
     """Reads to a literal, or to the end of the input where there is none."""
 
     def text_of(taken: _Input) -> bytes:
@@ -295,7 +295,7 @@ def _pairs(text: bytes) -> Iterator[tuple[str, bytes | None]]:
     for pair in text.split(b",") if text else []:
         name, found, value = pair.partition(b"=")
         if not found:
-            raise ClientError(f"{_shown(pair)} is not a header: it must be NAME=VALUE")
+            raise ClientError(f"{_format_text(pair)} is not a header: it must be NAME=VALUE")
         yield name.decode(errors="replace"), value
 
 
@@ -309,7 +309,7 @@ def _text(text: bytes, form: str) -> bytes | None:
             case "json":
                 return parse_json_data(text)
     except binascii.Error as error:
-        raise ClientError(f"{_shown(text)} is no {form}: {error}") from None
+        raise ClientError(f"{_format_text(text)} is no {form}: {error}") from None
     return text
 
 
@@ -319,9 +319,9 @@ def _number(text: bytes, form: str) -> int:
     try:
         return int(text)
     except ValueError:
-        raise ClientError(f"{_shown(text)} is not a number") from None
+        raise ClientError(f"{_format_text(text)} is not a number") from None
 
 
-def _shown(text: bytes) -> str:
+def _format_text(text: bytes) -> str:
     cut = text[:SHOWN_MAX].decode(errors="backslashreplace")
     return f"'{escape(cut)}{'...' if len(text) > SHOWN_MAX else ''}'"

@@ -67,11 +67,11 @@ class Printer:
         if all(_width(cell) <= width for cell, (width, _) in zip(row, shapes, strict=True)):
             yield _line(row, shapes)
             return
-        columns = [self._folded(cell, width) for cell, (width, _) in zip(row, shapes, strict=True)]
+        columns = [self._wrap(cell, width) for cell, (width, _) in zip(row, shapes, strict=True)]
         for cells in zip_longest(*columns, fillvalue=""):
             yield _line(cells, shapes)
 
-    def _folded(self, text: str, width: int) -> Iterable[str]:
+    def _wrap(self, text: str, width: int) -> Iterable[str]:
         if _width(text) <= width:
             return [text]
         if text.isascii() and " " not in text:  # as most long texts are

@@ -107,9 +107,9 @@ class BatchChain:
                 return self._read_large(position)
         except DecodeError:
             return "no batch begins here"
-        return self._checked(batch, position)
+        return self._validate(batch, position)
 
-    def _checked(self, batch: RecordBatch, position: int) -> RecordBatch | str:
+    def _validate(self, batch: RecordBatch, position: int) -> RecordBatch | str:
         if not batch.is_valid_crc():
             return "a batch does not match its checksum"
         if batch.last_offset_delta < 0:
@@ -133,7 +133,7 @@ class BatchChain:
             return "a batch does not match its checksum"
         self._load(position, size)
         batch = read_batch(self._chunk, 0, len(self._chunk))
-        return "a batch changes while it is read" if batch is None else self._checked(batch, position)
+        return "a batch changes while it is read" if batch is None else self._validate(batch, position)
 
     def _matches_checksum(self, position: int) -> bool:
         """Verifies the CRC of a candidate batch, one chunk at a time."""

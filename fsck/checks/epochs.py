@@ -115,16 +115,16 @@ class LeaderEpochCheck:
         self._agrees_until = _NEVER
         if offset >= self._end_offset or self._is_wrong:
             return
-        told, until = self._checkpoint_epoch(offset)
-        if told == epoch:
+        recorded, until = self._checkpoint_epoch(offset)
+        if recorded == epoch:
             self._agrees_until = until
-        elif told == _NO_EPOCH and self._entries:
+        elif recorded == _NO_EPOCH and self._entries:
             # The crash that lost the new log start offset may predate the last clean shutdown.
             self._first_offset = self._agrees_until = until
             problem = f"it begins at offset {until}, as after a crash that has undone a deletion of earlier records"
             self._findings.add(FindingKind.NOTE, self._path, problem, REMOVE, offset=offset)
         elif self._is_there:
-            tells = "nothing" if told == _NO_EPOCH else f"epoch {told}"
+            tells = "nothing" if recorded == _NO_EPOCH else f"epoch {recorded}"
             self._report_file(f"it has {tells} for offset {offset}, where a batch has epoch {epoch}", offset)
         else:
             self._is_wrong = True
@@ -143,10 +143,10 @@ class LeaderEpochCheck:
         unconfirmed = self._unconfirmed
         if unconfirmed is None:
             return
-        told, _ = self._checkpoint_epoch(unconfirmed.offset)
-        before = max(self._epoch, told)
+        recorded, _ = self._checkpoint_epoch(unconfirmed.offset)
+        before = max(self._epoch, recorded)
         if unconfirmed.epoch < self._epoch or (
-            told != unconfirmed.epoch and _NO_EPOCH < before < unconfirmed.epoch - LEAP_MAX
+            recorded != unconfirmed.epoch and _NO_EPOCH < before < unconfirmed.epoch - LEAP_MAX
         ):
             self._report_batch(unconfirmed)
         else:

@@ -117,10 +117,10 @@ class ProducerCheck:
         if known is None:
             is_missing = self._is_whole and (self._is_start_known or entry.last_data_offset >= self._start_offset)
             return f"producer {entry.producer_id} is in it, and has not written to the log" if is_missing else None
-        told, found = entry.last_data_offset, known.last_data_offset
-        is_older = entry.producer_epoch == known.producer_epoch and told < found
-        if is_older or (self._is_whole and told != found):
-            return f"the last batch of producer {entry.producer_id} ends with offset {found}, and not with {told}"
+        recorded, found = entry.last_data_offset, known.last_data_offset
+        is_older = entry.producer_epoch == known.producer_epoch and recorded < found
+        if is_older or (self._is_whole and recorded != found):
+            return f"the last batch of producer {entry.producer_id} ends with offset {found}, and not with {recorded}"
         is_known = self._is_whole and (self._is_start_known or (transaction or 0) >= self._start_offset)
         if is_known and transaction != known.current_txn_first_offset:
             return f"the open transaction of producer {entry.producer_id} is another one"
@@ -141,12 +141,12 @@ class ProducerCheck:
         is_known = self._is_start_known and not self._has_segment_gaps
         self._has_segment_gaps = False
         self._state.on_high_watermark(self._next_offset)  # It would keep all transactions otherwise.
-        told = {entry.last_offset: entry for entry in entries}
+        recorded = {entry.last_offset: entry for entry in entries}
         for needless in self._needless:
-            told.pop(needless.last_offset, None)
+            recorded.pop(needless.last_offset, None)
         self._needless.clear()
         for found in aborted:
-            entry = told.pop(found.last_offset, None)
+            entry = recorded.pop(found.last_offset, None)
             if entry is None or entry.producer_id != found.producer_id:
                 return f"the aborted transaction of producer {found.producer_id} is missing", found.last_offset
             if entry.first_offset > found.first_offset or (is_known and entry.first_offset != found.first_offset):
@@ -155,7 +155,7 @@ class ProducerCheck:
             if entry.decided_up_to > found.last_stable_offset:
                 problem = f"the last stable offset was {found.last_stable_offset} after offset {found.last_offset}"
                 return f"{problem}, and not {entry.last_stable_offset}", found.last_offset
-        if told and is_known:
-            last_offset, entry = told.popitem()
+        if recorded and is_known:
+            last_offset, entry = recorded.popitem()
             return f"producer {entry.producer_id} has aborted nothing at offset {last_offset}", last_offset
         return None

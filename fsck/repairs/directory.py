@@ -388,7 +388,7 @@ def run_repair(
                 marks[step.directory] = _remove_clean_shutdown_file(files, step.directory, archive)
             step.run(archive)
         except (OSError, StorageError, ApiError, DecodeError) as error:
-            failed.append(_failed(step.path, error))
+            failed.append(_describe_failure(step.path, error))
         else:
             has_lost = has_lost or bool(step.lost)
             on_step(step)
@@ -399,11 +399,11 @@ def run_repair(
             try:
                 files.write_atomically(path, encode_clean_shutdown(-1) if has_lost else mark)
             except OSError as error:
-                failed.append(_failed(path, error))
+                failed.append(_describe_failure(path, error))
     return failed
 
 
-def _failed(path: str, error: Exception) -> UnrepairedDamage:
+def _describe_failure(path: str, error: Exception) -> UnrepairedDamage:
     return UnrepairedDamage(path, f"it could not be repaired: {error}", "remove the cause, and repair it again")
 
 

@@ -115,7 +115,7 @@ class _Sampler:
         self.points = points
 
     def take(self) -> ClusterView:
-        look = self._watch.look()
+        look = self._watch.sample()
         snapshot = self._watch.snapshot
         # Sizes are refreshed with the metadata. In a small cluster they are cheap, and users expect them to move.
         if snapshot.topics is not self._topics or len(look.ends) <= FEW_PARTITIONS:

@@ -107,10 +107,10 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
     )
     _add_rebalances(facts, _rebalances(client, name))
     page = pages.of(facts.coordinator)
-    told = page.get("rebalances", {}).get(name)
-    if told is not None:
-        facts.reason = told["reason"]
-        facts.rebalanced_ms = max(facts.rebalanced_ms or 0, told["at_ms"])
+    reported = page.get("rebalances", {}).get(name)
+    if reported is not None:
+        facts.reason = reported["reason"]
+        facts.rebalanced_ms = max(facts.rebalanced_ms or 0, reported["at_ms"])
     if group.topology is not None:
         facts.type, facts.tasks = (
             STREAMS,
@@ -170,9 +170,9 @@ def _lags(client: Client, group: Group) -> list[Lag]:
     stable: dict[TopicPartition, int] = {}
     for leader in {each for each in there.values() if each is not None}:
         wanted = {each: LATEST for each in positions if there.get(each) == leader}
-        ends |= {each: told.offset for each, told in offsets_from(client, leader, wanted).items()}
+        ends |= {each: reported.offset for each, reported in offsets_from(client, leader, wanted).items()}
         told_stable = offsets_from(client, leader, wanted, isolation=READ_COMMITTED)
-        stable |= {each: told.offset for each, told in told_stable.items()}
+        stable |= {each: reported.offset for each, reported in told_stable.items()}
     readers = {part: each.name for each in group.members for part in each.assignment}
     lags = [
         Lag(
@@ -206,11 +206,11 @@ def sentences(facts: GroupFacts) -> Iterator[str]:
         if facts.dead_letter_topic is not UNSET:
             yield from dead_letters.sentences(facts.dead_letter_topic)
     else:
-        yield from _waiting(facts) if facts.tasks is UNSET else streams.sentences(facts.tasks)
+        yield from _explain_wait(facts) if facts.tasks is UNSET else streams.sentences(facts.tasks)
         yield from _why_behind(facts)
 
 
-def _waiting(facts: GroupFacts) -> Iterator[str]:
+def _explain_wait(facts: GroupFacts) -> Iterator[str]:
     if facts.waits_for:
         yield (
             f"It waits for {some(facts.waits_for)} to take over the newest assignment, and to give back the "

@@ -84,10 +84,10 @@ def _ask_ends(client: Client, partition: TopicPartition, facts: PartitionFacts) 
     for replica in facts.replicas:
         if replica.is_there:
             try:
-                told = offsets_from(client, replica.broker, latest, replica_id=ANY_REPLICA).get(partition)
+                reported = offsets_from(client, replica.broker, latest, replica_id=ANY_REPLICA).get(partition)
             except ClientError:
-                told = None  # The other facts are useful without it.
-            replica.log_end = None if told is None else told.offset
+                reported = None  # The other facts are useful without it.
+            replica.log_end = None if reported is None else reported.offset
     if facts.leader is None:
         return
     for field, wanted, isolation in (
@@ -102,13 +102,13 @@ def _ask_ends(client: Client, partition: TopicPartition, facts: PartitionFacts) 
 def _add_history(facts: PartitionFacts, pages: NodePages) -> None:
     page = {} if facts.leader is None else pages.of(facts.leader)
     facts.has_history = bool(page)
-    told = {
+    reported = {
         each["replica"]: each
         for each in page.get("replicas", ())
         if (each["topic"], each["partition"]) == (facts.topic, facts.partition)
     }
     for replica in facts.replicas:
-        known = told.get(replica.broker)
+        known = reported.get(replica.broker)
         if known is not None:
             replica.out_since_ms, replica.is_out_longer = known["out_since_ms"], known["or_earlier"]
             replica.last_fetch_ms = known["last_fetch_ms"]

@@ -56,7 +56,7 @@ def collect_facts(client: Client, group: Group, pages: NodePages) -> list[ShareP
     """Returns the partitions, the one with most records first."""
     reach = describe_full_lag(client, group)
     there = leaders(client, {each.partition.topic for each in reach})
-    told = {
+    reported = {
         leader: _queue_partitions(pages.of(leader), group.id) for leader in set(there.values()) if leader is not None
     }
     names = {zlib.crc32(each.id.encode()): f"{each.name} ({each.id[:8]})" for each in group.members}
@@ -70,7 +70,7 @@ def collect_facts(client: Client, group: Group, pages: NodePages) -> list[ShareP
             members=len(each.sharers),
             has_leader=leader is not None,
         )
-        if leader is not None and (of_leader := told[leader]) is not None:
+        if leader is not None and (of_leader := reported[leader]) is not None:
             _add_flight(share, of_leader.get(share.partition), names)
         shares.append(share)
     return sorted(shares, key=lambda each: (-(each.records or 0), each.partition))
@@ -81,12 +81,12 @@ def _queue_partitions(page: Mapping[str, Any], group: str) -> Mapping[str, Any] 
     return page["queues"].get(group, {}) if "queues" in page else None
 
 
-def _add_flight(share: SharePartitionFacts, told: Mapping[str, Any] | None, names: Mapping[int, str]) -> None:
+def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, names: Mapping[int, str]) -> None:
     share.runs = []
-    if told is not None:
-        share.start_offset, share.records = told["start_offset"], told["records"]
-        share.more_runs, share.is_full = told["more_runs"], told["is_full"]
-        for run in told["runs"]:
+    if reported is not None:
+        share.start_offset, share.records = reported["start_offset"], reported["records"]
+        share.more_runs, share.is_full = reported["more_runs"], reported["is_full"]
+        for run in reported["runs"]:
             member = names.get(run["member"], "a member that has left") if "member" in run else None
             share.runs.append(msgspec.convert({**run, "member": member}, InFlightRange))
 

@@ -25,10 +25,9 @@ from admin.diagnosis.snapshot import (
     Topic,
     Uncleanable,
     UnusableLog,
-    from_json,
-    to_json,
 )
 from client.advice import advising_for
+from tests.support.cluster_snapshots import from_json, to_json
 from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, SECOND, broker, healthy, probe, topic
 
 Break = Callable[[Snapshot], object]
