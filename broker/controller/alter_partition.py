@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 
 from broker.controller.event_queue import Steps
-from broker.controller.leadership import PartitionRef, leader_and_isr_records
+from broker.controller.leadership import PartitionRef
 from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.controller.view import ControllerResult, ControllerView, check_broker_epoch
 from broker.metadata.image import TopicImage
@@ -20,6 +20,7 @@ from broker.metadata.partitions import (
     RECOVERING,
     PartitionRegistration,
     is_valid_isr,
+    without,
 )
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
@@ -156,7 +157,6 @@ def assign_replicas_to_directories(
     check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
     broker = view.image.cluster.brokers[request.broker_id]
     records: list[VersionedRecord] = []
-    lost: list[PartitionRef] = []
     response = AssignReplicasToDirsResponse()
     for directory in request.directories:
         directory_result = AssignReplicasToDirsResponse.DirectoryData(id=directory.id)
@@ -169,14 +169,11 @@ def assign_replicas_to_directories(
                 index = entry.partition_index
                 ref, code = _assigned_replica(view, request.broker_id, topic.topic_id, index)
                 if ref is not None:
-                    _assign(view, request.broker_id, ref, directory.id, records)
-                    if not is_online:
-                        lost.append(ref)
+                    records += _assign(view, request.broker_id, ref, directory.id, is_online)
                 topic_result.partitions.append(
                     AssignReplicasToDirsResponse.PartitionData(partition_index=index, error_code=code)
                 )
                 yield
-    records += yield from leader_and_isr_records(view, lost, broker_to_remove=request.broker_id)
     return ControllerResult(records, response)
 
 
@@ -195,10 +192,13 @@ def _assigned_replica(
 
 
 def _assign(
-    view: ControllerView, broker_id: int, ref: PartitionRef, directory: Uuid, records: list[VersionedRecord]
-) -> None:
+    view: ControllerView, broker_id: int, ref: PartitionRef, directory: Uuid, is_online: bool
+) -> list[VersionedRecord]:
     change = PartitionChange(view, *ref)
     change.set_directory(broker_id, directory)
+    if not is_online:
+        change.isr = without(change.isr, (broker_id,))
+        if view.allows_unclean_election(ref.topic.name):
+            change.election = ElectionType.UNCLEAN
     record = change.build()
-    if record is not None:
-        records.append(record)
+    return [] if record is None else [record]

@@ -19,7 +19,6 @@ from broker.controller.heartbeats import BrokerControlState
 from broker.controller.leadership import (
     concerned_partitions,
     has_eligible,
-    has_in_sync,
     has_no_leader,
     leader_and_isr_records,
     lies_in,
@@ -28,10 +27,16 @@ from broker.controller.leadership import (
 from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import PartitionRegistration
-from broker.metadata.registrations import BrokerRegistration, is_reserved_directory
+from broker.metadata.partitions import NO_LEADER, PartitionRegistration
+from broker.metadata.registrations import (
+    MIGRATING_DIRECTORY,
+    UNASSIGNED_DIRECTORY,
+    BrokerRegistration,
+    is_reserved_directory,
+)
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import DISABLED, METADATA_VERSION, VersionRange
+from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
@@ -69,14 +74,6 @@ def register_broker(
     _check_registration(view, request, existing, context.has_valid_session)
     _check_features(image, request, context.kraft_version)
     is_new_incarnation = existing is None or existing.incarnation_id != request.incarnation_id
-    records: list[VersionedRecord] = []
-    if is_new_incarnation:
-        stored_epoch = NEVER_REGISTERED if existing is None else existing.epoch
-        is_clean = (
-            context.request_version >= FIRST_VERSION_WITH_PREVIOUS_EPOCH
-            and stored_epoch == request.previous_broker_epoch
-        )
-        records += yield from _previous_incarnation_records(view, request.broker_id, is_clean)
     record = RegisterBrokerRecord(
         broker_id=request.broker_id,
         incarnation_id=request.incarnation_id,
@@ -106,8 +103,16 @@ def register_broker(
         record.broker_epoch = existing.epoch
         record.fenced = existing.fenced
         record.in_controlled_shutdown = existing.in_controlled_shutdown
-    records.append((record, image.features.metadata_version.register_broker_record_version))
-    return ControllerResult(records, BrokerRegistrationResponse(broker_epoch=record.broker_epoch))
+    registration = record, image.features.metadata_version.register_broker_record_version
+    records: list[VersionedRecord] = []
+    if is_new_incarnation:
+        stored_epoch = NEVER_REGISTERED if existing is None else existing.epoch
+        is_clean = (
+            context.request_version >= FIRST_VERSION_WITH_PREVIOUS_EPOCH
+            and stored_epoch == request.previous_broker_epoch
+        )
+        records = yield from _previous_incarnation_records(view.after([registration]), record, existing, is_clean)
+    return ControllerResult([*records, registration], BrokerRegistrationResponse(broker_epoch=record.broker_epoch))
 
 
 def _check_registration(
@@ -180,17 +185,33 @@ def _check_features(image: MetadataImage, request: BrokerRegistrationRequest, kr
             )
 
 
-def _previous_incarnation_records(view: ControllerView, broker_id: int, is_clean: bool) -> Steps[list[VersionedRecord]]:
-    """Returns records that take the previous incarnation out of the ISRs. With ELR, one that did not stop cleanly may
-    have lost what it acknowledged, and is no longer eligible either."""
-    image = view.image
-    if not image.features.is_elr_enabled or is_clean:
-        return (yield from records_without(view, broker_id))
-    records: list[VersionedRecord] = []
-    for is_concerned in (has_in_sync(broker_id), has_eligible(broker_id)):
-        partitions = yield from concerned_partitions(image, is_concerned)
-        records += yield from leader_and_isr_records(view, partitions, broker_shut_down_uncleanly=broker_id)
-    return records
+def _previous_incarnation_records(
+    view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, is_clean: bool
+) -> Steps[list[VersionedRecord]]:
+    """Returns records that take the previous incarnation out of the ISRs. It is no longer eligible either where it may
+    have lost records: by an unclean stop, or with a log directory. `view` has the new registration."""
+    broker_id = new.broker_id
+
+    def may_lead(partition: PartitionRegistration) -> bool:
+        return broker_id in partition.isr or broker_id in partition.elr or broker_id in partition.last_known_elr
+
+    # Brokers report new and moved logs with a delay, so any log may have been in a directory that is gone. Such a
+    # replica leads only after the broker has reported it again.
+    doubtful: tuple[Uuid, ...] = ()
+    if previous is None:
+        doubtful = (UNASSIGNED_DIRECTORY, *new.log_dirs)
+    elif not set(previous.directories) <= set(new.log_dirs):
+        doubtful = (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY, *new.log_dirs)
+    partitions = yield from concerned_partitions(view.image, may_lead)
+    return (
+        yield from leader_and_isr_records(
+            view,
+            partitions,
+            broker_to_remove=broker_id,
+            broker_shut_down_uncleanly=NO_LEADER if is_clean else broker_id,
+            lost_directories=doubtful,
+        )
+    )
 
 
 def next_control_state(
@@ -231,15 +252,16 @@ def heartbeat_records(
     """Returns the records for a heartbeat that changes the broker's state, or what is known of its directories."""
     records: list[VersionedRecord] = []
     broker = view.image.cluster.brokers[request.broker_id]
+    metadata_version = view.image.features.metadata_version
+    if metadata_version.is_directory_assignment_supported and request.offline_log_dirs:
+        records += yield from _offline_directory_records(view, broker, request)
+        view = view.after(records)  # A broker that is unfenced now must not be elected in a failed directory.
     if following is BrokerControlState.CONTROLLED_SHUTDOWN and current is not following:
         records += yield from controlled_shutdown_records(view, broker)
     elif following is BrokerControlState.UNFENCED and current is not following:
         records += yield from unfencing_records(view, broker)
     elif following in (BrokerControlState.FENCED, BrokerControlState.SHUTDOWN_NOW) and current is not following:
         records += yield from fencing_records(view, broker)
-    metadata_version = view.image.features.metadata_version
-    if metadata_version.is_directory_assignment_supported and request.offline_log_dirs:
-        records += yield from _offline_directory_records(view, broker, request)
     cordoned = request.cordoned_log_dirs
     if (
         metadata_version.is_cordoned_log_dirs_supported

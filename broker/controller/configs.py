@@ -10,9 +10,10 @@ Counterpart: ConfigurationControlManager and the configuration handlers of Contr
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import IntEnum
 
+from broker.controller.eligibility import Response, add_min_isr_changes
 from broker.controller.event_queue import Steps
 from broker.controller.view import (
     NO_ERROR,
@@ -32,7 +33,6 @@ from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from protocol.metadata.configs import ConfigRecord
-from protocol.metadata.topics import ClearElrRecord
 from protocol.topic_names import topic_name_problem
 
 # The longest string that a record can hold.
@@ -74,7 +74,7 @@ def incremental_alter_configs(
             )
         )
         yield
-    return ControllerResult(_finish(view, records, request.validate_only), response, is_atomic=True)
+    return (yield from _finish(view, records, response, request.validate_only))
 
 
 def alter_configs(view: ControllerView, request: AlterConfigsRequest) -> Steps[ControllerResult[AlterConfigsResponse]]:
@@ -97,7 +97,7 @@ def alter_configs(view: ControllerView, request: AlterConfigsRequest) -> Steps[C
             )
         )
         yield
-    return ControllerResult(_finish(view, records, request.validate_only), response, is_atomic=True)
+    return (yield from _finish(view, records, response, request.validate_only))
 
 
 def altered_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
@@ -243,21 +243,8 @@ def _check_exists(view: ControllerView, resource: ConfigResource) -> None:
             raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"There is no node with id {node_id}.")
 
 
-def _finish(view: ControllerView, records: list[VersionedRecord], validate_only: bool) -> list[VersionedRecord]:
+def _finish(
+    view: ControllerView, records: list[VersionedRecord], response: Response, validate_only: bool
+) -> Steps[ControllerResult[Response]]:
     check_record_count(records)
-    if validate_only:
-        return []
-    if view.image.features.is_elr_enabled:
-        records += _clear_elr_records(records)
-    return records
-
-
-def _clear_elr_records(records: Iterable[VersionedRecord]) -> list[VersionedRecord]:
-    """Returns records that empty the ELRs for which min.insync.replicas changes, because other replicas would have been
-    eligible."""
-    cleared: list[VersionedRecord] = []
-    for record, _ in records:
-        if isinstance(record, ConfigRecord) and record.name == MIN_INSYNC_REPLICAS:
-            topic = record.resource_name if record.resource_type == ResourceType.TOPIC else ""
-            cleared.append((ClearElrRecord(topic_name=topic), 0))
-    return cleared
+    return add_min_isr_changes(view, ControllerResult([] if validate_only else records, response, is_atomic=True))

@@ -31,6 +31,7 @@ from broker.controller import (
     client_quotas,
     configs,
     controllers,
+    eligibility,
     features,
     leadership,
     producer_ids,
@@ -223,11 +224,17 @@ class Controller:
         self._tasks.on_append()
         if records:
             self.do(self._open(records))
+        self.do(self._correct_elrs())
         self._tasks.begin()
         self._tell_leadership()
 
     def _open(self, records: Sequence[VersionedRecord]) -> Steps[None]:
         yield from self.append(ControllerResult(records, None, is_atomic=True), "this controller has become active")
+
+    def _correct_elrs(self) -> Steps[None]:
+        records = yield from eligibility.remove_stale_replicas(self.view)
+        if records:
+            yield from self.append(ControllerResult(records, None), "its eligible leader replicas were corrected")
 
     def _renounce(self) -> None:
         """Drops everything that was not committed, and fails the requests that wait for it."""
@@ -377,14 +384,16 @@ class Controller:
 
     def _update_features(
         self, request: UpdateFeaturesRequest, terms: ControllerRequestContext
-    ) -> ControllerResult[Message]:
+    ) -> Steps[ControllerResult[Message]]:
         assert self._claimed_epoch is not None
         context = features.FeatureContext(self._supported_features, self._quorum.kraft_version, terms.version)
         outcome = features.update_features(self.view, request, context)
         if outcome.response.new_kraft_version is not None:
             level = outcome.response.new_kraft_version
             self._quorum.upgrade_kraft_version(self._claimed_epoch, level, request.validate_only)
-        return ControllerResult(outcome.records, outcome.response.response, outcome.is_atomic)
+        response: Message = outcome.response.response
+        result = ControllerResult(outcome.records, response, outcome.is_atomic)
+        return eligibility.add_min_isr_changes(self.view, result)
 
 
 def _refuse(reply: Reply) -> None:

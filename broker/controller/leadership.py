@@ -7,7 +7,7 @@ Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, R
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration, without
+from broker.metadata.registrations import LOST_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
@@ -78,11 +79,13 @@ def leader_and_isr_records(
     broker_to_remove: int = NO_LEADER,
     broker_to_add: int = NO_LEADER,
     broker_shut_down_uncleanly: int = NO_LEADER,
+    lost_directories: Collection[Uuid] = (),
 ) -> Steps[list[VersionedRecord]]:
     """Returns the changes of `partitions` when one broker leaves them or comes back.
 
     The image still shows the broker as it was, so the broker to add counts as alive and the one to remove as dead. A
-    broker that shut down uncleanly may have lost what it acknowledged, so it leaves the ELR, too."""
+    broker that shut down uncleanly may have lost what it acknowledged, so it leaves the ELR, too. Replicas of the
+    broker to remove that are assigned to one of `lost_directories` are marked as lost."""
     gone = (broker_to_remove, broker_shut_down_uncleanly)
 
     def is_acceptable(broker_id: int) -> bool:
@@ -97,7 +100,9 @@ def leader_and_isr_records(
         if allows_unclean(topic.name):
             change.election = ElectionType.UNCLEAN
         if broker_shut_down_uncleanly != NO_LEADER:
-            change.unclean_shutdown_replicas = (broker_shut_down_uncleanly,)
+            change.ineligible_replicas = (broker_shut_down_uncleanly,)
+        if lost_directories and partition.directory(broker_to_remove) in lost_directories:
+            change.set_directory(broker_to_remove, LOST_DIRECTORY)
         change.isr = without(partition.isr, gone)
         record = change.build()
         if record is not None:

@@ -6,6 +6,10 @@ record of exactly what changes, or None. Rules kept here:
 
 - a new leader comes from the ISR, or from the ELR if the ISR is empty; from anywhere only by an unclean election, which
   shrinks the ISR to it and marks it as recovering;
+- the ELR has only replicas with all acknowledged records: they left the ISR when it was too small to acknowledge more,
+  and have kept their log since;
+- if the ISR and the ELR are empty, every candidate has stopped uncleanly. The last known leader is then elected, but
+  never with a log that was created anew;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
 - without ELR, the last member of the ISR is never removed: that ISR is all that knows what was acknowledged.
 
@@ -71,7 +75,8 @@ class PartitionChange:
         self.removing: tuple[int, ...] = partition.removing_replicas
         self.adding: tuple[int, ...] = partition.adding_replicas
         self.recovery_state = partition.leader_recovery_state
-        self.unclean_shutdown_replicas: tuple[int, ...] = ()
+        self.ineligible_replicas: tuple[int, ...] = ()
+        """Replicas that may have lost records, such as by an unclean shutdown."""
         self._elr: tuple[int, ...] = partition.elr
 
     def set_directory(self, broker_id: int, directory: Uuid) -> None:
@@ -103,14 +108,23 @@ class PartitionChange:
             self.removing = self.adding = ()
 
     def _update_elr(self) -> None:
-        if not self._elr_enabled:
-            return
-        if len(self.isr) >= self._view.min_insync_replicas(self._topic.name, len(self._topic.partitions[0].replicas)):
+        before = self._partition
+        # ISRs that became empty before ELR was disabled still depend on their ELR.
+        is_in_use = self._elr_enabled or not (before.isr or self.isr)
+        # The leader also acknowledges records if all replicas are in sync, but then none is left for the ELR.
+        if not is_in_use or len(self.isr) >= self._view.min_insync_replicas(self._topic.name):
             self._elr = ()
             return
         # A replica that was in sync when the ISR fell below the minimum still has all that was acknowledged since.
-        candidates = dict.fromkeys((*self._elr, *self._partition.isr))
-        self._elr = without(tuple(candidates), (*self.isr, *self.unclean_shutdown_replicas))
+        candidates = without(tuple(dict.fromkeys((*before.elr, *before.isr))), (*self.isr, *self.ineligible_replicas))
+        self._elr = tuple(replica for replica in candidates if self._keeps_log(replica))
+
+    def _keeps_log(self, replica: int) -> bool:
+        """A broker deletes the log of a removed replica. It replaces a log in a missing directory by an empty one,
+        unless the partition waits for that log."""
+        if replica not in self._partition.replicas or replica not in self.replicas:
+            return False
+        return not (self.isr and self._is_directory_missing(replica))
 
     def _elect(self, record: PartitionChangeRecord) -> None:
         leader, is_unclean = self._elected_leader()
@@ -118,7 +132,8 @@ class PartitionChange:
             return
         if leader in self._elr:
             self.isr = (leader,)
-            self._elr = without(self._elr, (leader,))
+            self._complete_reassignment()
+            self._update_elr()
         record.leader = leader
         if is_unclean:
             record.isr = [leader]
@@ -148,19 +163,20 @@ class PartitionChange:
         return in_sync and self._can_lead(replica)
 
     def _can_lead(self, replica: int) -> bool:
-        if not self._is_alive(replica):
-            return False
-        directory = self._partition.directory(replica)
+        is_known = replica in self._partition.replicas and replica in self._cluster.brokers
+        return is_known and self._is_alive(replica) and not self._is_directory_missing(replica)
+
+    def _is_directory_missing(self, replica: int) -> bool:
         broker = self._cluster.brokers.get(replica)
-        return directory is not None and broker is not None and broker.has_online_directory(directory)
+        return broker is not None and not broker.has_online_directory(self._directory_of(replica))
 
     def _can_elect_last_known_leader(self) -> bool:
-        if not self._elr_enabled or self._elr or self.isr or len(self._partition.last_known_elr) != 1:
+        if self._elr or self.isr or self._partition.isr or len(self._partition.last_known_elr) != 1:
             return False
         return self._can_lead(self._partition.last_known_elr[0])
 
     def _record_elr(self, record: PartitionChangeRecord) -> None:
-        if record.isr is not None or not self._elr_enabled:
+        if record.isr is not None:
             self._elr = ()
         if self._elr != self._partition.elr:
             record.eligible_leader_replicas = list(self._elr)
@@ -178,12 +194,22 @@ class PartitionChange:
             record.leader = self._partition.leader
 
     def _record_last_known_leader(self, record: PartitionChangeRecord) -> None:
-        if not self._elr_enabled:
-            return
-        if record.leader == NO_LEADER and not self._partition.last_known_elr:
-            record.last_known_elr = [self._partition.leader]
-        elif record.leader >= 0 and self._partition.last_known_elr:
-            record.last_known_elr = []
+        before = self._partition
+        leader = before.leader if record.leader == NO_LEADER_CHANGE else record.leader
+        is_needed = leader == NO_LEADER and (self._elr_enabled or not (before.isr or self.isr))
+        last_known = self._last_known_leader() if is_needed else ()
+        if last_known != before.last_known_elr:
+            record.last_known_elr = list(last_known)
+
+    def _last_known_leader(self) -> tuple[int, ...]:
+        """Returns the replica to elect once none is eligible. If the last leader has lost its log, an eligible replica
+        takes its place."""
+        before = self._partition
+        last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)
+        last = tuple(replica for replica in last if replica in self.replicas)
+        if self._elr and any(replica not in self._elr and self._is_directory_missing(replica) for replica in last):
+            return self._elr[-1:]
+        return last
 
     def _record_assignment(self, record: PartitionChangeRecord) -> None:
         partition = self._partition

@@ -15,7 +15,7 @@ from broker.controller.topics import check_manual_replicas
 from broker.controller.view import ControllerResult, ControllerView, ResultError, check_record_count
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import PartitionRegistration
+from broker.metadata.partitions import PartitionRegistration, without
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -79,8 +79,9 @@ def _reassign(
             _check_replication_factor(partition, len(target.replicas))
         reassignment = Reassignment.between(partition.replicas, target.replicas)
         change.replicas = reassignment.replicas
-        change.removing = reassignment.removing or change.removing
-        change.adding = reassignment.adding or change.adding
+        # A reassignment that replaces another must neither remove a target replica nor wait for one that it removes.
+        change.removing = reassignment.removing
+        change.adding = reassignment.adding or without(partition.adding_replicas, reassignment.removing)
     return change.build()
 
 

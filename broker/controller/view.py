@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
 
 from broker.controller.event_queue import Steps
+from broker.metadata.delta import MetadataDelta
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
@@ -96,8 +97,15 @@ class ControllerView(NamedTuple):
             key, configs.of_topic(topic_name), configs.of_broker(self.settings.node_id), configs.of_cluster()
         )
 
-    def min_insync_replicas(self, topic_name: str, replication_factor: int) -> int:
-        return min(int(self.topic_value(topic_name, MIN_INSYNC_REPLICAS)), replication_factor)
+    def after(self, records: Sequence[VersionedRecord]) -> ControllerView:
+        """Returns the view as it will be once the records are appended."""
+        delta = MetadataDelta(self.image)
+        for record, _ in records:
+            delta.replay(record)
+        return self._replace(image=delta.apply(self.image.provenance))
+
+    def min_insync_replicas(self, topic_name: str) -> int:
+        return int(self.topic_value(topic_name, MIN_INSYNC_REPLICAS))
 
     def allows_unclean_election(self, topic_name: str) -> bool:
         return self.topic_value(topic_name, UNCLEAN_LEADER_ELECTION).lower() == "true"

@@ -186,7 +186,7 @@ def _unclean_stop_overlooked() -> AbstractContextManager[Any]:
     right = PartitionChange._update_elr
 
     def wrong(change: PartitionChange) -> None:
-        change.unclean_shutdown_replicas = ()
+        change.ineligible_replicas = ()
         right(change)
 
     return patch.object(PartitionChange, "_update_elr", wrong)

@@ -10,7 +10,6 @@ from broker.environment.time_slicing import done
 from broker.metadata.image import ResourceType
 from protocol.errors import ErrorCode
 from protocol.metadata.configs import ConfigRecord
-from protocol.metadata.topics import ClearElrRecord
 from tests.support.config_requests import Resource, alteration, altering, replacing
 from tests.support.controller import (
     cluster,
@@ -120,12 +119,8 @@ def test_the_legacy_call_replaces_everything() -> None:
     assert replace(view_of(*BASE), TOPIC, "z", flush_ms="1") == ([], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION])
 
 
-def test_with_elr_a_new_minimum_starts_the_elrs_over_and_cannot_differ_between_brokers() -> None:
+def test_with_elr_the_minimum_cannot_differ_between_brokers() -> None:
     view = view_of(*BASE, level_record("eligible.leader.replicas.version", 1))
-    records, codes = alter(view, alteration(TOPIC, "t", ("min.insync.replicas", SET, "2")))
-    assert codes == [0] and records[1:] == [ClearElrRecord(topic_name="t")]
-    records, codes = alter(view, alteration(BROKER, "", ("min.insync.replicas", SET, "2")))
-    assert codes == [0] and records[1:] == [ClearElrRecord(topic_name="")]
     for name, operation, value in (("1", SET, "2"), ("", DELETE, None)):
         refused = alteration(BROKER, name, ("min.insync.replicas", operation, value))
         assert alter(view, refused) == ([], [ErrorCode.INVALID_CONFIG])

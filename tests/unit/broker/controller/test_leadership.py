@@ -257,9 +257,8 @@ def test_brokers_say_where_their_replicas_are() -> None:
 
 def test_a_replica_in_a_directory_that_failed_leaves_the_isr() -> None:
     view = view_of(broker_record(1, directories=[uuid(7), uuid(8)]), broker_record(2), *ASSIGNABLE)
-    (place, leave), _ = assign(view, uuid(9), uuid(1), 0)
-    assert place.directories == [uuid(9), uuid(102)]
-    assert (leave.leader, leave.isr) == (2, [2])
+    (record,), _ = assign(view, uuid(9), uuid(1), 0)
+    assert (record.directories, record.leader, record.isr) == ([uuid(9), uuid(102)], 2, [2])
 
 
 def test_old_metadata_versions_know_no_directories() -> None:

@@ -174,7 +174,7 @@ def test_the_last_known_leader_is_elected_uncleanly_when_nobody_is_eligible() ->
 
 def test_an_unclean_shutdown_ends_eligibility() -> None:
     def set_up(change: PartitionChange) -> None:
-        change.unclean_shutdown_replicas = (2,)
+        change.ineligible_replicas = (2,)
         change.isr = (1,)
 
     record = made(partition_record([1, 2, 3], isr=[1, 2], elr=[]), set_up, ELR, MIN_ISR_2)

@@ -1,0 +1,88 @@
+"""Keeps the eligible leader replicas (ELR) correct when their basis changes outside of a partition.
+
+A replica is eligible because its leader acknowledges nothing while the ISR is smaller than min.insync.replicas. So the
+controller and the leader must agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a
+partition whose replicas are all down without any replica to elect. Here an ELR stays as long as it is correct.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TypeVar
+
+from broker.controller.event_queue import Steps
+from broker.controller.leadership import concerned_partitions
+from broker.controller.partition_change import PartitionChange
+from broker.controller.view import MAX_RECORDS_PER_BATCH, ControllerResult, ControllerView
+from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
+from broker.metadata.image_records import VersionedRecord
+from broker.metadata.partitions import without
+from protocol.features import ELIGIBLE_LEADER_REPLICAS_VERSION
+from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
+from protocol.metadata.topics import PartitionChangeRecord
+from protocol.schema import Message
+
+logger = logging.getLogger(__name__)
+
+Response = TypeVar("Response")
+
+
+def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
+    """Adds the partition changes that are needed if the result changes min.insync.replicas or the ELR feature.
+
+    Where the leader may now acknowledge records, the ELR is emptied. Where the minimum rises, the partition epoch rises
+    too: the leader cannot change the ISR until it has read that epoch, and with it the new minimum. The order of the
+    records is safe even if there are too many for one batch."""
+    if not any(_affects_min_isr(record) for record, _ in result.records):
+        return result
+    after = view.after(result.records)
+    version = after.image.features.metadata_version.partition_record_version
+    emptied: list[VersionedRecord] = []
+    new_epochs: list[VersionedRecord] = []
+    for topic in view.image.topics.by_id.values():
+        yield
+        old, new = _guaranteed_min_isr(view, topic.name), _guaranteed_min_isr(after, topic.name)
+        if old == new:
+            continue
+        for index, partition in topic.partitions.items():
+            yield
+            if partition.elr and len(partition.isr) >= min(old, new):
+                record = PartitionChangeRecord(partition_id=index, topic_id=topic.id, eligible_leader_replicas=[])
+                emptied.append((record, version))
+            if partition.has_leader and old < min(new, len(partition.replicas)):
+                new_epochs.append((PartitionChangeRecord(partition_id=index, topic_id=topic.id), version))
+    records = [*emptied, *result.records, *new_epochs]
+    return ControllerResult(records, result.response, result.is_atomic and len(records) <= MAX_RECORDS_PER_BATCH)
+
+
+def _guaranteed_min_isr(view: ControllerView, topic_name: str) -> int:
+    """Without ELR, each leader may have a minimum of its own."""
+    return view.min_insync_replicas(topic_name) if view.image.features.is_elr_enabled else 1
+
+
+def _affects_min_isr(record: Message) -> bool:
+    if isinstance(record, FeatureLevelRecord):
+        return record.name == ELIGIBLE_LEADER_REPLICAS_VERSION
+    return isinstance(record, ConfigRecord) and record.name == MIN_INSYNC_REPLICAS
+
+
+def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
+    """Returns records that correct the ELRs which a new active controller finds.
+
+    Apache Kafka and earlier versions of Barnabas keep a replica eligible after a reassignment has removed it, and even
+    after another one has added it again with an empty log. The metadata does not distinguish that replica from an added
+    one that was in sync. So an added replica stays eligible only if it was the last leader."""
+    records: list[VersionedRecord] = []
+    for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):
+        yield
+        change = PartitionChange(view, topic, index, partition)
+        change.ineligible_replicas = without(partition.adding_replicas, partition.last_known_elr)
+        record = change.build()
+        if record is not None:
+            records.append(record)
+    if records:
+        logger.warning(
+            "Correcting the eligible leader replicas of %d partition(s): some may lack acknowledged records.",
+            len(records),
+        )
+    return records

@@ -1,0 +1,42 @@
+"""Explores large depths, and prints the number of states, or a shortest sequence of events that breaks a rule."""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import logging
+import sys
+import time
+
+from tests.elections.search import explore
+
+LARGE = ((1, 2, 30), (2, 1, 30), (2, 2, 8), (3, 1, 6), (3, 2, 5), (4, 1, 5), (4, 2, 4))
+"""Brokers, log directories of each, and depth."""
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.elections", description=__doc__)
+    parser.add_argument("--brokers", type=int, choices=range(1, 6), help="explore only this cluster size")
+    parser.add_argument("--directories", type=int, choices=(1, 2), default=2, help="with --brokers")
+    parser.add_argument("--depth", type=int, default=4, help="with --brokers")
+    options = parser.parse_args()
+    logging.disable()
+    gc.disable()  # The search keeps millions of tuples, and makes no cycles.
+    runs = LARGE if options.brokers is None else ((options.brokers, options.directories, options.depth),)
+    for brokers, directories, depth in runs:
+        started_s = time.process_time()
+        result = explore(brokers, directories, depth)
+        sys.stdout.write(
+            f"brokers {brokers}, directories {directories}, depth {depth}: {result.states} states"
+            f"{' (all that exist)' if result.is_complete else ''}, {result.transitions} transitions, "
+            f"{time.process_time() - started_s:.0f} s: {result.violation or 'no violation'}\n"
+        )
+        sys.stdout.flush()
+        if result.violation:
+            return 1
+        gc.collect()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
