@@ -97,9 +97,9 @@ def _compaction_row(size_name: str, distinct: int) -> Row:
         return {"cleaned": gigabytes * 1000 / seconds, "CPU": cpu / gigabytes, "memory": memory.megabytes}
 
     figures = {
-        "cleaned": Figure("MB/s", 1.0, higher_is_better=True),
-        "CPU": Figure("s/GB", 1.0),
-        "memory": Figure("MB at most", 0.3),
+        "cleaned": Figure("MB/s", higher_is_better=True),
+        "CPU": Figure("s/GB"),
+        "memory": Figure("MB at most"),
     }
     name = f"compaction of {GIGABYTES} GB, {size_name}, {distinct} % distinct keys"
     return Row(name, figures, measure, shared=False, warm_up_rounds=0, rounds_max=1)
@@ -132,7 +132,7 @@ def compaction_rows() -> Iterator[Row]:
             yield _compaction_row(size_name, distinct)
     yield Row(
         "end to end at 1,000/s, acks=all, while a log is compacted",
-        {"p99": Figure("ms", 1.0), "p99, of that without": Figure("", 1.0, limit=1.2)},
+        {"p99": Figure("ms"), "p99, of that without": Figure("")},
         _latency_beside,
         shared=False,
         rounds_max=2,

@@ -3,7 +3,7 @@
     python -m bench.compaction_turns [--megabytes N] [--record BYTES] [--distinct PERCENT] [--segment BYTES]
 
 The node runs in this process, and a process beside it does the compaction. Told is the longest callback of the loop
-until all but the last segment is compacted, in processor time: so the figure says little about what else the machine
+until all but the last segment is compacted, in CPU time: so the figure says little about what else the machine
 does. The loop fills the log by itself, one batch in a callback.
 """
 

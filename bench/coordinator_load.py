@@ -4,8 +4,8 @@
 
 The node runs in this process, alone. Its log is filled with commits of so many groups, one a batch, in the bytes that
 the node itself writes; then the coordinator gives the partition up, and loads it anew. Told are the size of the log,
-the time and the processor time of the loop's thread in the best of the rounds, the median of their longest turns of the
-loop, in processor time, and by how many megabytes the memory of the process rose at most. All but one of the logs are a
+the time and the CPU time of the loop's thread in the best of the rounds, the median of their longest turns of the
+loop, in CPU time, and by how many megabytes the memory of the process rose at most. All but one of the logs are a
 single segment, to which compaction has not come yet.
 """
 

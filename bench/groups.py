@@ -13,7 +13,7 @@ With `--growth` both sides are Barnabas, and the second one has a tenth of the m
     stable   seconds until all members are in one epoch and read equal shares of all partitions
     pause    the longest time, in seconds, from the stop of a member until its successor could read
     wait     the longest time, in seconds, that a member waited for a good answer to a heartbeat
-    CPU      seconds of processor time that the living nodes took until the group was stable
+    CPU      seconds of CPU time that the living nodes took until the group was stable
 """
 
 from __future__ import annotations

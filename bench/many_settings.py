@@ -3,7 +3,7 @@
     python -m bench.many_settings [--count N]
 
 The node runs in this process, and a thread asks it over a socket. Each line has the longest callback of the loop, in
-processor time.
+CPU time.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
     python -m bench.metrics_page [--partitions N] [--pages N] [--gzip] [--override KEY=VALUE]
 
-The node runs in this process, alone, and leads all partitions. Told are the size of the answer, the processor time that
+The node runs in this process, alone, and leads all partitions. Told are the size of the answer, the CPU time that
 the loop's thread and the others spent until its last byte was sent, and the longest that one callback kept the loop, in
-processor time as well: so the figures say little about what else the machine does. The first page also imports what
+CPU time as well: so the figures say little about what else the machine does. The first page also imports what
 pages need. With `--gzip` it is asked for as Prometheus asks for it.
 """
 

@@ -43,7 +43,7 @@ LOADS: Final = (
 
 
 def measure(client: Client, host: Host, load: Load) -> tuple[float, float]:
-    """Records a second, and microseconds of CPU a record."""
+    """Records per second, and microseconds of CPU a record."""
     bootstrap, topic = host.bootstrap(), f"t-{time.monotonic_ns()}"
     client.do("create", bootstrap, topic, PARTITIONS, 1)
     pids = [node.pid for node in host.nodes()]

@@ -1,9 +1,9 @@
-"""Records a second through a share group, and the server's processor time for them, beside Apache Kafka.
+"""Records per second through a share group, and the server's CPU time for them, beside Apache Kafka.
 
     python -m bench.queues [--rounds N] [--warm-up N] [--only barnabas] [--rows WORD] [--growth]
 
 Each row fills a topic once. In each round a new group of Java's KafkaShareConsumer works it off, on one server after
-the other. The rate counts from the first record to the last; the processor time includes joining and leaving.
+the other. The rate counts from the first record to the last; the CPU time includes joining and leaving.
 With `--growth` both servers are Barnabas, and one has ten times the workers, the partitions or the records in flight.
 """
 
@@ -49,7 +49,7 @@ LOADS: Final = (
     Load("1 KB, 12 partitions, 4 workers", 300_000, 1000, 12, 4),
     Load("100 B, 1 partition, 4 workers, a tenth released once", 200_000, 100, 1, 4, 10),
     Load(
-        "10 records a fetch, 1 partition, 8 workers",
+        "10 records per fetch, 1 partition, 8 workers",
         30_000,
         100,
         1,
@@ -68,12 +68,12 @@ GROWTH: Final = (
     (_PARTITIONS, _PARTITIONS._replace(partitions=120)),
     (_IN_FLIGHT, _IN_FLIGHT._replace(slow_every=10_000)),
 )
-HEADING: Final = "1,000 records a second, µs a record, and MB, of"
+HEADING: Final = "1,000 records per second, µs per record, and MB, of"
 
 
 class Figures(NamedTuple):
     rate: float
-    """In thousands of records a second."""
+    """In thousands of records per second."""
     cpu_us: float
     """For each record."""
     megabytes: float

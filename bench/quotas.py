@@ -2,10 +2,9 @@
 
     python -m bench.quotas [--rounds N] [--seconds N] [--quota BYTES]
 
-A producer and a consumer of librdkafka send and read as fast as they may, both held to so many bytes a second. Told is
-what the node has taken from them and given to them, in proportion to the quota, once the first ten seconds are over in
-which a new client may use what it has saved up. Beside them another client produces one record at a time. The 99th
-percentile of its latency is told as it is without the two, and with them, in turns, and the ratio of each round.
+A librdkafka producer and consumer run at full speed, both under the byte rate quota. The output is their throughput
+relative to the quota, after the first ten seconds, in which a new client may burst. A third client produces one record
+at a time. Its p99 latency is measured alternately with and without the other two, with the ratio for each round.
 """
 
 from __future__ import annotations

@@ -90,7 +90,7 @@ async def _answers(url: str, requests: Iterable[bytes], until_s: float) -> list[
 
 
 def load(url: str, shares: Sequence[Iterable[bytes]]) -> tuple[float, list[bytes]]:
-    """Sends each share on a connection of its own, for one round. Returns the requests a second, and the answers."""
+    """Sends each share on a connection of its own, for one round. Returns the requests per second, and the answers."""
 
     async def run() -> tuple[float, list[bytes]]:
         began_s = time.perf_counter()

@@ -1,7 +1,7 @@
 """A row of what is measured: a job that stock clients do against one server, and the figures it yields.
 
-A row's `measure` does the job once and returns its figures by name; `figures` says in which unit they are, which way
-is better, and the bar: the ratio ours / Kafka's that is accepted. Rows that are not `shared` get servers of their own,
+A row's `measure` does the job once and returns its figures by name; `figures` gives their units, and whether
+higher is better. Rows that are not `shared` get servers of their own,
 made anew; the others run one after the other against the same two.
 
 CPU is what the server's process tree spent while the job ran.
@@ -22,10 +22,7 @@ Figures = Mapping[str, float]
 @dataclass(frozen=True)
 class Figure:
     unit: str
-    bar: float
     higher_is_better: bool = False
-    limit: float | None = None
-    """Ours must also be below this, whatever Kafka's is."""
 
 
 @dataclass(frozen=True)

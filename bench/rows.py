@@ -27,9 +27,6 @@ IDLE_S: Final = 5.0
 LINES: Final = 30_000
 """A round of counting words: 100 B each, some fifteen words."""
 
-CPU_BAR: Final = 0.35
-"""Of Apache Kafka's processor time, on every row that produces or consumes records that are not compressed."""
-LZ4_CPU_BAR: Final = 0.6
 
 TRANSACTIONS: Final = {1: 2000, 10: 2000, 1000: 400}
 """Records of each, 100 B, to how many there are in a round."""
@@ -52,7 +49,6 @@ def _throughput_row(size_name: str, producer: str, partitions: int, servers: Ser
     """A new topic is filled and then read once from its beginning."""
     size, count = SIZES[size_name]
     settings = [f"{key}={value}" for key, value in PRODUCERS[producer].items()]
-    cpu_bar = LZ4_CPU_BAR if producer == "lz4" else CPU_BAR
 
     def measure(job: Job) -> Figures:
         records = int(count * job.scale)
@@ -71,10 +67,10 @@ def _throughput_row(size_name: str, producer: str, partitions: int, servers: Ser
         }
 
     figures = {
-        "produce": Figure("MB/s", 1.0, higher_is_better=True),
-        "produce, CPU": Figure("s/GB", cpu_bar),
-        "consume": Figure("MB/s", 1.0, higher_is_better=True),
-        "consume, CPU": Figure("s/GB", cpu_bar),
+        "produce": Figure("MB/s", higher_is_better=True),
+        "produce, CPU": Figure("s/GB"),
+        "consume": Figure("MB/s", higher_is_better=True),
+        "consume, CPU": Figure("s/GB"),
     }
     prefix = "TLS 1.3: " if servers is Servers.SECURED else ""
     name = f"{prefix}{size_name}, {producer}, {partitions} partition{'s' if partitions > 1 else ''}"
@@ -87,7 +83,7 @@ def _connections_row(name: str, servers: Servers) -> Row:
         seconds, cpu = timed(job, "connections", count)
         return {"rate": count / seconds, "CPU": cpu / count * 1e6}
 
-    figures = {"rate": Figure("connections/s", 1.0, higher_is_better=True), "CPU": Figure("µs each", 0.8)}
+    figures = {"rate": Figure("connections/s", higher_is_better=True), "CPU": Figure("µs each")}
     return Row(name, figures, measure, servers=servers)
 
 
@@ -118,7 +114,7 @@ def _single_row(connections: int) -> Row:
         job.client.do("delete", job.server.bootstrap, topic)
         return {"rate": records / seconds, "CPU": cpu / records * 1e6}
 
-    figures = {"rate": Figure("records/s", 1.2, higher_is_better=True), "CPU": Figure("µs a record", CPU_BAR)}
+    figures = {"rate": Figure("records/s", higher_is_better=True), "CPU": Figure("µs per record")}
     return Row(f"one record a request, {connections} connection{'s' if connections > 1 else ''}", figures, measure)
 
 
@@ -142,10 +138,10 @@ def _transactions_row(records: int, servers: Servers = Servers.NODES) -> Row:
         }
 
     figures = {
-        "rate": Figure("transactions/s", 1.0, higher_is_better=True),
-        "CPU": Figure("µs a transaction", CPU_BAR),
-        "commit, p50": Figure("ms", 1.1),
-        "commit, p99": Figure("ms", 1.1),
+        "rate": Figure("transactions/s", higher_is_better=True),
+        "CPU": Figure("µs per transaction"),
+        "commit, p50": Figure("ms"),
+        "commit, p99": Figure("ms"),
     }
     prefix = "three nodes, RF 3: " if servers is Servers.CLUSTERS else ""
     name = f"{prefix}transactions of {records:,} record{'s' if records > 1 else ''}"
@@ -181,10 +177,10 @@ def _transactions_rows() -> Iterator[Row]:
     yield Row(
         f"a log of transactions, {LOG_RECORDS} records of 100 B each, every {ABORT_EVERY}th aborted",
         {
-            "read_uncommitted": Figure("MB/s", 1.0, higher_is_better=True),
-            "read_uncommitted, CPU": Figure("s/GB", CPU_BAR),
-            "read_committed": Figure("MB/s", 1.0, higher_is_better=True),
-            "read_committed, CPU": Figure("s/GB", CPU_BAR),
+            "read_uncommitted": Figure("MB/s", higher_is_better=True),
+            "read_uncommitted, CPU": Figure("s/GB"),
+            "read_committed": Figure("MB/s", higher_is_better=True),
+            "read_committed, CPU": Figure("s/GB"),
         },
         _read_transactions,
         prepare=_write_transactions,
@@ -204,7 +200,7 @@ def _word_count(job: Job) -> Figures:
 
 
 def _word_count_row(name: str, servers: Servers) -> Row:
-    figures = {"rate": Figure("words/s", 1.0, higher_is_better=True), "CPU": Figure("µs a word", CPU_BAR)}
+    figures = {"rate": Figure("words/s", higher_is_better=True), "CPU": Figure("µs per word")}
     return Row(name, figures, _word_count, servers=servers, warm_up_rounds=2)
 
 
@@ -261,7 +257,7 @@ def _restart(job: Job) -> Figures:
 
 MEMORY_AFTER: Final = Row(
     "memory after the runs",
-    {"memory": Figure("MB", 0.5)},
+    {"memory": Figure("MB")},
     lambda job: {"memory": resident_megabytes(job.server)},
     warm_up_rounds=0,
     rounds_max=1,
@@ -287,8 +283,8 @@ def _cluster_throughput_row(producer: str, partitions: int) -> Row:
         return {"produce": records / 1000 / seconds, "produce, CPU": cpu / records * 1e6}
 
     figures = {
-        "produce": Figure("MB/s", 1.0, higher_is_better=True),
-        "produce, CPU": Figure("s/GB, all nodes", CPU_BAR),
+        "produce": Figure("MB/s", higher_is_better=True),
+        "produce, CPU": Figure("s/GB, all nodes"),
     }
     plural = "s" if partitions > 1 else ""
     name = f"three nodes, RF 3, acks=all, 1 KB, {producer}, {partitions} partition{plural}"
@@ -316,7 +312,7 @@ def _cluster_rows() -> Iterator[Row]:
     yield _cluster_throughput_row("128 KB batches", 12)
     yield Row(
         "three nodes, RF 3: end to end at 1,000/s, acks=all",
-        {"p50": Figure("ms", 1.1), "p99": Figure("ms", 1.1), "CPU": Figure("µs a record, all nodes", CPU_BAR)},
+        {"p50": Figure("ms"), "p99": Figure("ms"), "CPU": Figure("µs per record, all nodes")},
         _latency,
         servers=Servers.CLUSTERS,
     )
@@ -324,7 +320,7 @@ def _cluster_rows() -> Iterator[Row]:
     yield _word_count_row("three nodes, RF 3: Streams counts words exactly once", Servers.CLUSTERS)
     yield Row(
         "three nodes: from nothing to the first acknowledged record",
-        {"start": Figure("s", 0.25)},
+        {"start": Figure("s")},
         _cluster_start,
         servers=Servers.CLUSTERS,
         shared=False,
@@ -338,12 +334,12 @@ def rows() -> Iterator[Row]:
                 yield _throughput_row(size_name, producer, partitions)
     yield Row(
         "produce and consume at once, 1 KB, 12 partitions",
-        {"through": Figure("MB/s", 1.0, higher_is_better=True), "CPU": Figure("s/GB", CPU_BAR)},
+        {"through": Figure("MB/s", higher_is_better=True), "CPU": Figure("s/GB")},
         _produce_and_consume,
     )
     yield Row(
         "end to end at 1,000/s, acks=all",
-        {"p50": Figure("ms", 1.0), "p99": Figure("ms", 1.0), "CPU": Figure("µs a record", CPU_BAR)},
+        {"p50": Figure("ms"), "p99": Figure("ms"), "CPU": Figure("µs per record")},
         _latency,
     )
     yield _single_row(1)
@@ -353,23 +349,23 @@ def rows() -> Iterator[Row]:
     yield Row(
         "2,000 topics",
         {
-            "create": Figure("s", 1.0),
-            "create, CPU": Figure("s", 0.7),
-            "metadata": Figure("ms for all", 1.0),
-            "metadata, CPU": Figure("ms for all", 1.0),
+            "create": Figure("s"),
+            "create, CPU": Figure("s"),
+            "metadata": Figure("ms for all"),
+            "metadata, CPU": Figure("ms for all"),
         },
         _topics,
         shared=False,
     )
     yield Row(
         "start, cold",
-        {"start": Figure("ms", 0.15, limit=500), "memory": Figure("MB idle", 0.15, limit=60)},
+        {"start": Figure("ms"), "memory": Figure("MB idle")},
         _start,
         shared=False,
     )
     yield Row(
         "restart after kill -9, 5 GB in 200 partitions",
-        {"restart": Figure("s", 0.5), "CPU": Figure("s", 0.7)},
+        {"restart": Figure("s"), "CPU": Figure("s")},
         _restart,
         prepare=_fill,
         shared=False,

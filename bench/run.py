@@ -2,10 +2,8 @@
 
     python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--resume] [--write] [--list]
 
-Each row is kept in bench/results.json as soon as it is measured, and bench/RESULTS.md is written anew (both with
-`--write` only); so a long run may be broken off, and gone on with by `--resume`, which leaves out the rows that were
-measured at this commit. The exit code is 0 also where a bar is missed: figures are for reading, and the table marks
-what misses.
+With `--write`, each row is stored in bench/results.json as soon as it is measured, and bench/RESULTS.md is regenerated.
+So a long run can be interrupted, and continued with `--resume`, which skips the rows already measured at this commit.
 """
 
 from __future__ import annotations

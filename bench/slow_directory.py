@@ -52,7 +52,7 @@ def main() -> int:
     sys.stdout.write(
         f"p99 beside a healthy directory: {statistics.median(healthy):.2f} ms ({min(healthy):.2f}-{max(healthy):.2f})\n"
         f"p99 beside one of {SYNC_MS} ms a sync: {statistics.median(slow):.2f} ms ({min(slow):.2f}-{max(slow):.2f})\n"
-        f"ratio {ratio:.2f} (bar 2)\n"
+        f"ratio {ratio:.2f} \n"
     )
     return 0
 

@@ -20,7 +20,7 @@ UNTOLD = -1
 """The offset of a record that the client takes for acknowledged because one behind it was."""
 
 
-class Look(NamedTuple):
+class Sample(NamedTuple):
     """The longest stalls since the mark, in seconds, and whether what was sent since the probe is through."""
 
     producer_s: float
@@ -44,7 +44,7 @@ class StallClient(Protocol):
     def begin(self, bootstrap: str, topic: str) -> None: ...
     def mark(self) -> None: ...
     def probe(self) -> None: ...
-    def look(self) -> Look: ...
+    def look(self) -> Sample: ...
     def end(self) -> End: ...
 
 
@@ -80,9 +80,9 @@ class JavaClient:
     def probe(self) -> None:
         self._do("probe")
 
-    def look(self) -> Look:
+    def look(self) -> Sample:
         told = self._do("look")
-        return Look(told["producer"], told["consumer"], bool(told["acknowledged"]), bool(told["consumed"]))
+        return Sample(told["producer"], told["consumer"], bool(told["acknowledged"]), bool(told["consumed"]))
 
     def end(self) -> End:
         told = self._do("end", self._register)
@@ -180,9 +180,9 @@ class LibrdkafkaClient:
     def probe(self) -> None:
         self._first_probed = self._next
 
-    def look(self) -> Look:
+    def look(self) -> Sample:
         first = self._first_probed
-        return Look(
+        return Sample(
             self._produced.longest_s, self._read.longest_s, self._produced.newest >= first, self._read.newest >= first
         )
 

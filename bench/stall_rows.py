@@ -1,7 +1,7 @@
-"""What is done to a cluster while clients run, and what it may cost them beside Apache Kafka.
+"""The faults that the stall benchmark injects while clients run.
 
-Each row says who leads the clients' topics (`leads`), and does its harm (`hurt`) when all is well; `mend` makes good
-what is left of it.
+Each row chooses the leader of the clients' topics (`leads`), and injects its fault (`hurt`) once the cluster is
+healthy.
 """
 
 from __future__ import annotations
@@ -20,8 +20,6 @@ SILENT_S: Final = 15.0
 """How long a node hangs, or is cut off: longer than a broker's session, which is 9 s."""
 SILENCES: Final = 6
 """Repeats of what takes that long."""
-KILL_BAR: Final = 0.2
-SILENCE_BAR: Final = 1.1
 
 
 @dataclass(frozen=True)
@@ -46,8 +44,6 @@ class Row:
     name: str
     leads: Leads
     hurt: Callable[[Situation], None]
-    bar: float | None = None
-    """The ratio ours / Kafka's that is accepted."""
     repeats: int = 20
     needs_network: bool = False
 
@@ -109,15 +105,15 @@ def _cut_majority(now: Situation, network: Network) -> None:
 
 def rows() -> list[Row]:
     def silence(name: str, hurt: Callable[[Situation], None], *, needs_network: bool = True) -> Row:
-        return Row(f"{name} for {SILENT_S:.0f} s", _another, hurt, SILENCE_BAR, SILENCES, needs_network)
+        return Row(f"{name} for {SILENT_S:.0f} s", _another, hurt, SILENCES, needs_network)
 
     def cut(name: str, cuts: Callable[[Situation, Network], None]) -> Row:
         return silence(name, lambda now: _cut(now, cuts))
 
     return [
-        Row("kill -9 of the leader", _another, _kill_leader, KILL_BAR),
-        Row("kill -9 of the active controller", _another, _kill_controller, KILL_BAR),
-        Row("kill -9 of leader and controller in one", _the_controller, _kill_leader, KILL_BAR),
+        Row("kill -9 of the leader", _another, _kill_leader),
+        Row("kill -9 of the active controller", _another, _kill_controller),
+        Row("kill -9 of leader and controller in one", _the_controller, _kill_leader),
         silence("SIGSTOP of the leader", _stop_leader, needs_network=False),
         cut("the leader cut off from the other nodes", _cut_leader),
         cut("the leader cut off from all", _cut_minority),

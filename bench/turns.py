@@ -5,7 +5,7 @@
 Three nodes, each broker and controller. Each step is one request to a broker that is not the
 active controller, or one event, that concerns all topics; the last ones concern one topic that has as many partitions
 as all of them. For every step and node the longest turns are told, in
-milliseconds of processor time, and the functions that took most of it. Nobody is served before the turn is over. Other
+milliseconds of CPU time, and the functions that took most of it. Nobody is served before the turn is over. Other
 work on the machine makes turns longer, though less than it would by the clock.
 
 The nodes are `barnabas serve` on asyncio's own loop, which can be watched (`watched_turns.py`), and not on uvloop.

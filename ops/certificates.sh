@@ -1,12 +1,12 @@
 #!/bin/sh
-# Certificates for a cluster of your own: an authority, and for each name a key that it vouches for.
+# Creates a private CA, and for each name a key with a certificate signed by it.
 #
 #   sh ops/certificates.sh DIRECTORY NAME[=HOST,HOST...]...
 #
-# DIRECTORY/ca.pem is what all trust (ssl.truststore.location), DIRECTORY/NAME.pem the key and certificate of one node,
-# program or person (ssl.keystore.location); both are of the type PEM. Without hosts a certificate holds for the host NAME
-# and for localhost. What is there stays: to renew a certificate, move NAME.pem away and run this again.
-# Keep ca.key to yourself: whoever has it can be anybody. The variable AUTHORITY names another directory for it.
+# DIRECTORY/ca.pem is the trust store (ssl.truststore.location), and DIRECTORY/NAME.pem the key store of one node, program
+# or person (ssl.keystore.location); both have the type PEM. Without hosts, a certificate is valid for NAME and localhost.
+# Existing files are kept: to renew a certificate, move NAME.pem away and run this again.
+# Keep ca.key secret: it can sign a certificate for any name. The variable AUTHORITY names another directory for it.
 set -eu
 if [ $# -lt 2 ]; then
     sed -n '2,10s/^# \{0,1\}//p' "$0" >&2

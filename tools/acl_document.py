@@ -15,7 +15,7 @@ DOCUMENT: Final = Path(__file__).resolve().parents[1] / "docs" / "rights.md"
 _HEAD: Final = """\
 # The rights that each request needs
 
-Written by `make docs`. [Security](security.md#rights) shows how to give rights.
+Written by `make docs`. [Security](security.md#acls) shows how to give rights.
 
 Without the rights under *whole request*, Barnabas refuses the request. It checks those under *each item* for every
 topic, group or transactional id in the request, and refuses only these. If an item lists several rights to one thing,

@@ -56,12 +56,12 @@ Keys, defaults and allowed values are those of Apache Kafka 4.4.0.
 
 | to | set |
 |---|---|
-| keep the data elsewhere | `log.dirs` |
+| store the data elsewhere | `log.dirs` |
 | serve other machines | `listeners`, and in `advertised.listeners` the address that they can reach |
-| take larger records | `message.max.bytes`, or `max.message.bytes` of a topic; and `max.request.size` of the producer |
+| accept larger records | `message.max.bytes`, or a topic's `max.message.bytes`; and the producer's `max.request.size` |
 | keep records for longer or shorter | `log.retention.hours`, or `retention.ms` of a topic |
 | give new topics more partitions or replicas | `num.partitions`, `default.replication.factor` |
-| create topics by command only | `auto.create.topics.enable=false` |
+| disable automatic topic creation | `auto.create.topics.enable=false` |
 
 Change settings of a running cluster with [`barnabas config set`](commands.md#groups-settings-partitions). The column
 *changes* says for each key whether that is possible: for the whole cluster, for each broker, or only by a restart
@@ -69,20 +69,20 @@ Change settings of a running cluster with [`barnabas config set`](commands.md#gr
 
 ## Where settings come from
 
-The first of these that names a key wins. `barnabas properties` prints the result.
+The first of these that sets a key wins. `barnabas properties` prints the result.
 
 1. `--data`, `--port` and `--override KEY=VALUE` on the command line.
 2. Environment variables, as in [Apache Kafka's images](containers.md): `KAFKA_LOG_DIRS` is `log.dirs`; two underscores
-   are one, three are a dash. `--no-environment` ignores them.
-3. The file: `barnabas serve server.properties`. Any encoding and line ends work.
+   mean one, and three a dash. `--no-environment` ignores them.
+3. The file: `barnabas serve server.properties`. Any encoding and line endings work.
 4. The defaults. Without a file they are those of [a single node](operate.md#one-node), unless you set
    `controller.quorum.*` or only one role: that describes a cluster, which gets Apache Kafka's defaults.
 
-Unknown keys cause a warning. Values that are not allowed stop the start with a message that names the key, the value,
-its source, and the allowed values.
+Unknown keys cause a warning. Invalid values prevent the start, with a message that names the key, the value, its
+source, and the allowed values.
 
-Apache Kafka reads files as ISO-8859-1: of `log.dirs=/data/Málaga` in UTF-8 it makes the folder `/data/MÃ¡laga`. If that
-folder has more data than `/data/Málaga`, the node uses it, and the log says so.
+Apache Kafka reads files as ISO-8859-1, so `log.dirs=/data/Málaga` in UTF-8 becomes the directory `/data/MÃ¡laga`. If
+that directory has more data than `/data/Málaga`, the node uses it, and logs that it does.
 """
 
 _REFUSED_HEAD = """
@@ -96,8 +96,8 @@ If these keys are set, the node does not start, because ignoring them would weak
 _WITHOUT_EFFECT_HEAD = """
 ## Keys without effect
 
-These keys are checked and shown, but change nothing. Most belong to Java, its threads, remote storage or group
-protocols that are not served. The log names those in your file.
+These keys are validated and shown, but change nothing. Most concern the JVM, its thread pools or remote storage. The
+node logs the ones that your file sets.
 """
 
 

@@ -1,4 +1,4 @@
-"""A service with aiokafka: it ships what was paid."""
+"""A service with aiokafka: it ships paid orders."""
 
 import json
 

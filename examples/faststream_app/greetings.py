@@ -1,4 +1,4 @@
-"""A FastStream application: it greets whoever registers."""
+"""A FastStream application: it greets each user who registers."""
 
 from faststream import FastStream
 from faststream.kafka import KafkaBroker

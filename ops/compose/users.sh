@@ -1,6 +1,6 @@
 #!/bin/sh
-# Users of docker-compose.secure.yml, each with a password that nobody has chosen, and with rights to the topics and groups
-# whose names begin with the user's. Who is there already stays. Then the container waits, for whoever needs its commands.
+# Creates the users of docker-compose.secure.yml, each with a random password and with ACLs for the topics and groups whose
+# names begin with the user's. Existing users are kept. The container then keeps running, so that you can run commands in it.
 set -eu
 umask 077
 secrets=/etc/kafka/secrets

@@ -1,8 +1,8 @@
-# Alerts for Barnabas. Those that Strimzi ships for Apache Kafka have its names; alerts-test.yml tests each of them:
+# Alerts for Barnabas. The ones that Strimzi also ships have Strimzi's names. alerts-test.yml tests each of them:
 #   promtool test rules ops/prometheus/alerts-test.yml
 #
-# A fault that several nodes of a cluster tell of is one alert: `without` takes away the labels by which nodes differ.
-# Others that you give to each node, such as a host's name, belong there, too. Give each cluster a job or a label of its own.
+# A fault that several nodes report is one alert: `without` removes the labels in which nodes differ. Add your own
+# per-node labels, such as the host name, there too. Give each cluster its own job or label.
 groups:
   - name: kafka
     rules:

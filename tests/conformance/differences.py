@@ -1,4 +1,4 @@
-"""What this broker answers differently on purpose, each with the reason; docs/differences.md is written from here."""
+"""The intended differences from Apache Kafka's responses, with reasons; docs/differences.md is generated from them."""
 
 from __future__ import annotations
 
@@ -34,6 +34,8 @@ class Difference:
     here: Callable[[Any], bool] = anything
     unshown: str = ""
     """Why no case shows it."""
+    listed_under: str = ""
+    """The API in the document, if the cases of other APIs show this difference too."""
 
     def covers(self, case: Case, where: str, expected: Any, actual: Any) -> bool:
         return (
@@ -51,7 +53,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "",
         r"error_message$",
         "More errors come with a message.",
-        "Apache Kafka often sends the code alone; a text helps people.",
+        "Apache Kafka often sends only the code; a message helps the user.",
         kafka=is_(None, ""),
         here=is_("a text"),
     ),
@@ -60,7 +62,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "wrong_attributes|garbage_inside|wrong_sizes",
         r"error_code$",
         "Records that cannot be decompressed or parsed, and unknown codecs, are INVALID_RECORD.",
-        "Apache Kafka fails on them and answers UNKNOWN_SERVER_ERROR.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
         kafka=is_(-1),
         here=is_(87),
     ),
@@ -69,24 +71,24 @@ DIFFERENCES: tuple[Difference, ...] = (
         "garbage_inside",
         r"^3: |base_offset$",
         "A record whose headers or lengths do not fit is INVALID_RECORD.",
-        "Apache Kafka skips the headers of uncompressed records unseen and stores what no client can read.",
+        "Apache Kafka does not validate the headers of uncompressed records, and stores data that no client can read.",
     ),
     Difference(
         "Produce",
         "with_a_sequence_of_an_aborted_transaction",
         "",
-        "A batch with the sequences of one whose transaction has ended is OUT_OF_ORDER_SEQUENCE_NUMBER.",
-        "Apache Kafka takes it for the old one and says that it is written. So it loses records of librdkafka, which "
-        "uses sequences again if it aborts before it has heard what became of a batch.",
+        "A batch that reuses the sequences of a completed transaction is OUT_OF_ORDER_SEQUENCE_NUMBER.",
+        "Apache Kafka treats it as a duplicate and acknowledges it. That loses records from librdkafka, which reuses "
+        "sequences if it aborts before it knows the outcome of a batch.",
     ),
     Difference(
         "Produce",
         "sequences_from_before_the_topic_was_there",
         "",
-        "Where the first batch of a producer was refused for a reason that passes, its next ones are refused likewise "
-        "until it has come again.",
-        "Apache Kafka takes the second batch for the first. librdkafka takes that for proof that the first one is "
-        "written, and reports a record as delivered that is nowhere.",
+        "If a producer's first batch was rejected with a retriable error, its later batches get the same error until "
+        "the first is retried.",
+        "Apache Kafka accepts the second batch as the first. librdkafka then assumes that the first one was written, "
+        "and reports a lost record as delivered.",
     ),
     Difference(
         "Produce",
@@ -99,8 +101,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "CreateAcls",
         "kinds_that_only_filters_have",
         r"error_code$",
-        "An ACL with a pattern, operation or permission that only filters have is INVALID_REQUEST; others are made.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR for every ACL of the request.",
+        "An ACL with a pattern, operation or permission that only filters have is INVALID_REQUEST; others are created.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for every ACL of the request.",
         kafka=is_(-1),
         here=is_(42),
     ),
@@ -109,8 +111,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "many_filters_for_all_acls",
         r"^2: .*error_code$",
         "A request with more than 20 filters that name neither a resource nor a user is INVALID_REQUEST.",
-        "Each of them looks at all ACLs. Apache Kafka's controller does so for as many as there are, and serves "
-        "nobody else meanwhile.",
+        "Each such filter scans all ACLs. Apache Kafka's controller runs any number of them, and serves no other "
+        "request meanwhile.",
         kafka=is_(0),
         here=is_(42),
     ),
@@ -119,7 +121,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "without_a_password",
         r"error_code$",
         "An empty salted password is UNACCEPTABLE_CREDENTIAL.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
         kafka=is_(-1),
         here=is_(93),
     ),
@@ -127,59 +129,60 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Fetch",
         "max_bytes_of_a_partition|max_bytes_of_the_request",
         r"^[78]: ",
-        "A negative limit of bytes is a limit of nothing: the first batch comes.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "A negative byte limit counts as zero, so only the first batch is returned.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "Fetch",
         "isolation",
         r"^[34]: ",
-        "An isolation level that does not exist is read_uncommitted.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "An unknown isolation level counts as read_uncommitted.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "ListOffsets",
         "isolation",
         r"^(9|1\d): ",
-        "An isolation level that does not exist is read_uncommitted.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "An unknown isolation level counts as read_uncommitted.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "Fetch",
         "as_a_follower_that_is_none",
         "node_endpoints",
-        "The endpoint of the leader comes with the error, for followers, too.",
-        "Apache Kafka sends it to consumers alone; no follower looks at it.",
+        "The error includes the leader's endpoint for followers too.",
+        "Apache Kafka sends it only to consumers; followers ignore it.",
     ),
     Difference(
         "every API",
         "",
         "ShareGroupHeartbeat.*heartbeat_interval_ms$",
-        "A member of a share group that waits for its first partitions is told to ask again soon.",
+        "A member of a share group that waits for its first partitions gets a short heartbeat interval.",
         "With Apache Kafka a new group is idle for a whole heartbeat interval.",
         kafka=is_(5000),
         here=is_(500),
+        listed_under="ShareGroupHeartbeat",
     ),
     Difference(
         "DescribeShareGroupOffsets",
         "of_an_unknown_partition",
         "it waits",
-        "A partition that does not exist is answered at once, without an offset.",
-        "Apache Kafka gives the same answer after half a minute of retries.",
+        "A partition that does not exist gets an immediate response without an offset.",
+        "Apache Kafka gives the same response after half a minute of retries.",
     ),
     Difference(
         "DescribeShareGroupOffsets",
         "shapes",
         r"\{empty groups.(group_id|topics.partitions\[\])\}",
         "An empty group id, or a topic without partitions, has no offsets.",
-        "Apache Kafka fails on them with UNKNOWN_SERVER_ERROR.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "ShareGroupHeartbeat",
         "refused|shapes",
         "error_code$",
-        "A member whose group does not exist any more is told to join again, by UNKNOWN_MEMBER_ID.",
-        "Apache Kafka answers GROUP_ID_NOT_FOUND, and clients end.",
+        "A member whose group no longer exists gets UNKNOWN_MEMBER_ID, and rejoins.",
+        "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
         kafka=is_(69),
         here=is_(25),
     ),
@@ -187,29 +190,29 @@ DIFFERENCES: tuple[Difference, ...] = (
         "JoinGroup",
         "protocols_twice",
         "",
-        "If a member names a protocol twice, the first place in its list counts.",
-        "Apache Kafka lets the rest of the list win; no client sends such a list.",
+        "If a member names a protocol twice, the first occurrence counts.",
+        "Apache Kafka lets later entries win; no client sends such a list.",
     ),
     Difference(
         "Produce",
         "without_records",
         "it waits",
-        "Null in place of records is answered with INVALID_RECORD.",
-        "Apache Kafka fails on it and never answers.",
+        "A null records field is INVALID_RECORD.",
+        "Apache Kafka throws an exception and never responds.",
     ),
     Difference(
         "JoinGroup",
         "a_protocol_without_name",
         "it waits",
-        "A protocol whose name is empty is one like others.",
-        "Apache Kafka fails once the group is complete, and never answers.",
+        "An empty protocol name is treated like any other.",
+        "Apache Kafka fails once the group is complete, and never responds.",
     ),
     Difference(
         "WriteTxnMarkers",
         "markers_of_no_transaction",
         r"error_code$",
         "A marker whose producer id, producer epoch or transaction version is -1 is INVALID_REQUEST.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
         kafka=is_(-1),
         here=is_(42),
     ),
@@ -218,28 +221,28 @@ DIFFERENCES: tuple[Difference, ...] = (
         "a_partition_twice",
         "it waits",
         "If a marker names a partition twice, it is written once.",
-        "Apache Kafka waits for the second in vain, and never answers.",
+        "Apache Kafka waits forever for the second write, and never responds.",
     ),
     Difference(
         "AddPartitionsToTxn",
         "of_no_transaction_at_all",
         "it waits",
-        "A request for no transaction at all is answered, with nothing.",
-        "Apache Kafka answers with the last transaction, and never if there is none.",
+        "A request without transactions gets an empty response.",
+        "Apache Kafka responds when the last transaction completes, and so never if there is none.",
     ),
     Difference(
         "EndTxn",
         "replaced_by_an_older_client",
         r"(error_code|producer_id|producer_epoch)$",
-        "A producer of transaction.version 2 that was replaced by an older client is told PRODUCER_FENCED.",
-        "Apache Kafka takes its request for a retry and gives it the epoch of its successor: both write as one.",
+        "A producer of transaction.version 2 that was replaced by an older client gets PRODUCER_FENCED.",
+        "Apache Kafka treats its request as a retry and gives it its successor's epoch, so both write as one producer.",
     ),
     Difference(
         "AlterConfigs",
         "shapes_at_the_controller",
         r"null resources\.configs\.value",
-        "A value that is null is refused by controllers as by brokers.",
-        "Apache Kafka's controllers take it for a deletion, and its brokers refuse it before they ask one.",
+        "Controllers reject a null value, as brokers do.",
+        "Apache Kafka's controllers treat it as a deletion; its brokers reject it without forwarding it.",
         kafka=is_(0),
         here=is_(42),
     ),
@@ -247,8 +250,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "IncrementalAlterConfigs",
         "shapes_at_the_controller",
         r"null resources\.configs\.value",
-        "A value that is null is refused by controllers as by brokers.",
-        "Apache Kafka's controllers take it for a deletion, and its brokers refuse it before they ask one.",
+        "Controllers reject a null value, as brokers do.",
+        "Apache Kafka's controllers treat it as a deletion; its brokers reject it without forwarding it.",
         kafka=is_(0),
         here=is_(42),
     ),
@@ -256,37 +259,37 @@ DIFFERENCES: tuple[Difference, ...] = (
         "CreateDelegationToken",
         "shapes",
         r"null owner_principal_type}\.",
-        "An owner with a name but without a type is answered as any other.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "An owner with a name but without a type is treated like any other.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "SaslHandshake",
         "secured",
         "",
-        "Clients may log in again at once.",
-        "Apache Kafka refuses it within a second of the last time.",
+        "Clients may re-authenticate immediately.",
+        "Apache Kafka rejects it within a second of the previous re-authentication.",
     ),
     Difference(
         "DescribeConfigs",
         "a_kind_that_does_not_exist_among_others",
         "",
-        "A kind of resource that does not exist is an error of that resource.",
-        "Apache Kafka refuses the whole request for it.",
+        "An unknown resource type is an error for that resource only.",
+        "Apache Kafka rejects the whole request.",
     ),
     Difference(
         "DescribeConfigs",
         "the_broker",
         r"configs\.(barnabas\.|console\.|gateway\.|metrics\.(port|host|names)\b|java\.|org\.apache\.kafka\.)",
-        "There are keys of our own: metrics.host, metrics.port, metrics.names, those which begin with barnabas, "
-        "console or gateway, and what KAFKA_OPTS sets as Java's properties.",
-        "They set what Apache Kafka does not have.",
+        "There are additional keys: metrics.host, metrics.port, metrics.names, keys that begin with barnabas, "
+        "console or gateway, and the Java system properties from KAFKA_OPTS.",
+        "They configure features that Apache Kafka does not have.",
     ),
     Difference(
         "GetTelemetrySubscriptions",
         "",
         r"delta_temporality$",
-        "Clients are asked to push what their counters say, not what has come since the last push.",
-        "That is what Prometheus reads.",
+        "Clients are asked to push cumulative values, not deltas.",
+        "Prometheus expects cumulative counters.",
         kafka=is_(True),
         here=is_(False),
     ),
@@ -295,7 +298,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "wrong_entities",
         "",
         "A host name may have a quota before its address is known.",
-        "A controller that asked a name server would wait for it. A broker that does not find the address logs it.",
+        "A DNS lookup would block the controller. A broker that cannot resolve the name logs it.",
         unshown="it takes a name server",
     ),
     Difference(
@@ -309,37 +312,37 @@ DIFFERENCES: tuple[Difference, ...] = (
         "ApiVersions",
         "unknown_version_with_an_old_header",
         "",
-        "An unknown version is answered whatever the header is like.",
-        "Apache Kafka expects a flexible header with every unknown version and hangs up otherwise.",
+        "An unknown version gets a response regardless of the header's format.",
+        "Apache Kafka expects a flexible header with every unknown version and disconnects otherwise.",
     ),
     Difference(
         "Metadata",
         "null_name_without_id|shapes",
         r"^1: Metadata v\d+(\.|$)|null topics\.name",
         "A topic with neither a name nor an id is INVALID_TOPIC_EXCEPTION, and the others are as usual.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR for the whole request.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for the whole request.",
     ),
     Difference(
         "Metadata",
         "auto_creation|made_by_asking",
         r"topics\[0\]\.(error_code|topic_id|partitions)$",
-        "A topic that is created because it is asked for is in the first answer.",
-        "Apache Kafka answers UNKNOWN_TOPIC_OR_PARTITION, and clients ask again after up to a second.",
+        "An auto-created topic is already in the first response.",
+        "Apache Kafka returns UNKNOWN_TOPIC_OR_PARTITION, and clients retry after up to a second.",
         kafka=is_(3, b"\x00" * 16, []),
     ),
     Difference(
         "DescribeTopicPartitions",
         "an_empty_name",
         "",
-        "An empty topic name is answered with INVALID_TOPIC_EXCEPTION, other topics as usual.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR for every topic of the request.",
+        "An empty topic name is INVALID_TOPIC_EXCEPTION, and other topics are described as usual.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for every topic of the request.",
     ),
     Difference(
         "ConsumerGroupHeartbeat",
         "refused|shapes",
         "error_code$",
-        "A member whose group does not exist any more is told to join again, by UNKNOWN_MEMBER_ID.",
-        "Apache Kafka answers GROUP_ID_NOT_FOUND, and clients end.",
+        "A member whose group no longer exists gets UNKNOWN_MEMBER_ID, and rejoins.",
+        "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
         kafka=is_(69),
         here=is_(25),
     ),
@@ -347,7 +350,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "StreamsGroupHeartbeat",
         "a_lost_answer|two_members_share",
         "_tasks$",
-        "A member gets its tasks again after a missed answer, and once it has given tasks up.",
+        "A member gets its tasks again after a lost response, and after it has revoked tasks.",
         "Apache Kafka sends them once. A member that misses them keeps its old ones until the next rebalance.",
         kafka=is_(None),
     ),
@@ -356,21 +359,21 @@ DIFFERENCES: tuple[Difference, ...] = (
         "a_static_member_joins_twice",
         "",
         "A static member may repeat its join under the same member id.",
-        "Apache Kafka answers UNRELEASED_INSTANCE_ID, and the application ends.",
+        "Apache Kafka returns UNRELEASED_INSTANCE_ID, and the application shuts down.",
     ),
     Difference(
         "StreamsGroupHeartbeat",
         "an_endpoint_without_source_topics",
         "",
-        "A member with `application.server` hears that source topics are missing, as any other member does.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "A member with `application.server` is told that source topics are missing, as any other member does.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
         "StreamsGroupHeartbeat",
         "nonsense_in_a_topology|shapes",
         "error_code$",
-        "A topology with a repeated id, a wrong index or a negative epoch is refused as invalid.",
-        "Apache Kafka fails on it and answers UNKNOWN_SERVER_ERROR.",
+        "A topology with a repeated id, a wrong index or a negative epoch is rejected as invalid.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
         kafka=is_(-1),
         here=is_(130, 131),
     ),
@@ -390,7 +393,7 @@ UNSERVED: tuple[Unserved, ...] = (
     Unserved(
         ("DescribeDelegationToken", "DescribeUserScramCredentials"),
         ("controller",),
-        "Apache Kafka's controllers advertise it and then answer UNKNOWN_SERVER_ERROR.",
+        "Apache Kafka's controllers advertise it and then return UNKNOWN_SERVER_ERROR.",
     ),
 )
 
@@ -406,12 +409,12 @@ def excused(case: Case, where: str, expected: Any, actual: Any) -> bool:
 
 
 HEAD = """\
-# Where answers differ from Apache Kafka's
+# Differences from Apache Kafka's responses
 
 Generated from `tests/conformance/differences.py` by `make docs`; edit that table.
 
-`make conformance` sends the same requests to Apache Kafka 4.4.0 and to Barnabas, and compares the answers field by
-field. These differences are intended; ids, ports, times and the words of messages differ too.
+`make conformance` sends the same requests to Apache Kafka 4.4.0 and to Barnabas, and compares the responses field by
+field. These differences are intended; ids, ports, times and the wording of messages differ too.
 [Compaction](compaction.md) has differences of its own.
 
 | API | here | why |
@@ -430,7 +433,8 @@ Apache Kafka 4.4.0 advertises these APIs, and Barnabas does not, so clients do n
 
 
 def document() -> str:
-    rows = [f"| {each.api} | {each.what} | {each.reason} |\n" for each in DIFFERENCES]
+    by_api = sorted(DIFFERENCES, key=lambda each: each.listed_under or each.api)
+    rows = [f"| {each.listed_under or each.api} | {each.what} | {each.reason} |\n" for each in by_api]
     unserved = [
         f"| {', '.join(each.apis)} | {' and the '.join(each.listeners)} | {each.reason} |\n" for each in UNSERVED
     ]

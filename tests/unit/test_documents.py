@@ -14,6 +14,7 @@ from commands.kafka.names import TOOL_NAMES as KAFKAS
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = re.compile(r"^\| `(\w+)` \| .+\.\ \|$", re.MULTILINE)
+FIGURE = re.compile(r"\d[\d.]* (?:ms|s|MB)\b")
 
 
 def tree() -> list[Path]:
@@ -84,11 +85,13 @@ def test_barnabas_is_installed_from_its_repository() -> None:
         assert (example.parent / project["tool"]["uv"]["sources"]["barnabas"]["path"]).resolve() == ROOT
 
 
-def test_the_figures_of_the_readme_are_those_of_the_page_that_tells_how_they_were_measured() -> None:
-    text = (ROOT / "README.md").read_text()
-    figures = re.findall(r"^\| .*\d.* \|$", text.partition("## Figures")[2].partition("##")[0], re.MULTILINE)
-    assert len(figures) > 1
-    assert set(figures) <= set((ROOT / "docs" / "performance.md").read_text().splitlines())
+def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
+    first_screen = (ROOT / "README.md").read_text().partition("\n## ")[0]
+    claims = [line for line in first_screen.split("\n- ")[1:] if FIGURE.search(line)]
+    assert claims
+    for claim in claims:
+        [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
+        assert set(FIGURE.findall(claim)) <= set(FIGURE.findall((ROOT / page).read_text())), claim
 
 
 def test_the_page_of_commands_has_all_of_them() -> None:
