@@ -42,26 +42,26 @@ def explain(error: OSError, where: str) -> str:
     match error.errno:
         case errno.EACCES | errno.EPERM:
             user = os.geteuid()
-            cure = (
+            advice = (
                 f"this process is user {user}, and must own all files in {where}: `chown -R {user} "
                 f"{shlex.quote(where)}`"
             )
         case errno.EROFS:
-            cure = f"{where} is mounted read-only: mount it read-write, or choose another directory in log.dirs"
+            advice = f"{where} is mounted read-only: mount it read-write, or choose another directory in log.dirs"
         case errno.ENOSPC | errno.EDQUOT:
-            cure = f"free up space on the disk of {where}"
+            advice = f"free up space on the disk of {where}"
         case errno.EMFILE:
-            cure = "let this process open more files, with `ulimit -n`, or LimitNOFILE= in a systemd unit"
+            advice = "let this process open more files, with `ulimit -n`, or LimitNOFILE= in a systemd unit"
         case errno.ENOLCK | errno.ENOTSUP | errno.EOPNOTSUPP | errno.ENOSYS:
-            cure = (
+            advice = (
                 f"the file system of {where} lacks functions that a log needs (locks, fsync): choose one on a "
                 "local disk"
             )
         case errno.EIO:
-            cure = f"the disk of {where} fails, see the kernel log (`dmesg`)"
+            advice = f"the disk of {where} fails, see the kernel log (`dmesg`)"
         case _:
             return str(error)
-    return f"{error}; {cure}"
+    return f"{error}; {advice}"
 
 
 def storage_error(directory: str, error: OSError, doing: str) -> StorageError:

@@ -148,14 +148,14 @@ class AutoTopics:
             if topic.error_code not in _IS_THERE:
                 error_name = ErrorCode(topic.error_code).name
                 self._pause([topic.name], pause_s, topic.error_message or error_name)
-                cure = ""
+                advice = ""
                 if topic.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
                     key = _REPLICATION_KEYS.get(topic.name, "default.replication.factor")
                     if pause_s:
                         key = "the application's replication.factor"
-                    cure = f"; start more brokers, or set {key}"
+                    advice = f"; start more brokers, or set {key}"
                 self._warn(
-                    f"topic {topic.name} could not be created: {topic.error_message} ({error_name}){cure}",
+                    f"topic {topic.name} could not be created: {topic.error_message} ({error_name}){advice}",
                 )
 
     def _pause(self, names: list[str], pause_s: float, reason: str) -> None:

@@ -304,20 +304,20 @@ class BrokerLifecycle:
         logger.info("Broker %d is registered with epoch %d.", identity.broker_id, self._epoch)
 
     async def _heartbeat(self) -> float:
-        told_offline = list(self._offline_directories)
+        reported_offline = list(self._offline_directories)
         request = BrokerHeartbeatRequest(
             broker_id=self._identity.broker_id,
             broker_epoch=self._epoch,
             current_metadata_offset=self._metadata_offset(),
             want_fence=not self._is_ready,
             want_shut_down=self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
-            offline_log_dirs=told_offline,
+            offline_log_dirs=reported_offline,
         )
         if self._reports_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
             request.cordoned_log_dirs = list(self._cordoned_directories())
         response = await self._channel.send(request, timeout_s=self._heartbeat_interval_s)
         assert isinstance(response, BrokerHeartbeatResponse)
-        for directory in told_offline:
+        for directory in reported_offline:
             self._unreported.pop(directory, None)
         return self._on_heartbeat_response(response)
 

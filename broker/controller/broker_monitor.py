@@ -151,14 +151,14 @@ class BrokerMonitor:
             check.add_done_callback(lambda _: self._checks.pop(incarnation, None))
 
     async def _try(self, incarnation: BrokerIncarnation) -> None:
-        heard_s = self._sessions.last_heartbeat_s(incarnation)
+        heartbeat_s = self._sessions.last_heartbeat_s(incarnation)
         for pause_s in TRIES_S:
             await asyncio.sleep(pause_s)
             where = self._sessions.endpoint_of(incarnation, self._listener_name)
-            if where is None or self._sessions.last_heartbeat_s(incarnation) != heard_s:
+            if where is None or self._sessions.last_heartbeat_s(incarnation) != heartbeat_s:
                 return
             if await self._accepts(where.host, where.port, CONNECT_TIMEOUT_S) is False:
-                if self._sessions.last_heartbeat_s(incarnation) != heard_s:
+                if self._sessions.last_heartbeat_s(incarnation) != heartbeat_s:
                     return
                 if incarnation in self._reached:
                     self._sessions.fence_dead(incarnation)

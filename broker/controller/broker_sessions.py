@@ -132,9 +132,9 @@ class BrokerSessions:
     def next_expiry_s(self) -> float | None:
         return self._heartbeats.next_expiry_s()
 
-    def excuse(self, now_s: float) -> None:
+    def restart_sessions(self, now_s: float) -> None:
         """Restarts every session, because this process could not receive heartbeats until now."""
-        self._heartbeats.excuse(now_s)
+        self._heartbeats.restart_sessions(now_s)
 
     def fence_expired(self, now_s: float) -> None:
         """Fences the brokers whose sessions have expired."""

@@ -159,9 +159,9 @@ class Controller:
         self._is_active = False
         self._is_refused = False
         self._image = EMPTY_IMAGE
-        self._parked: deque[_DeferredResponse] = deque()
+        self._deferred: deque[_DeferredResponse] = deque()
         self._work = ControllerEventQueue(clock)
-        self._news = PartitionChangeLogger()
+        self._change_logger = PartitionChangeLogger()
         self.sessions = BrokerSessions(
             self, quorum, clock, settings.node_id, timing.broker_session_timeout_s, local_incarnation
         )
@@ -226,7 +226,7 @@ class Controller:
             self.do(self._open(records))
         self.do(self._correct_elrs())
         self._tasks.begin()
-        self._tell_leadership()
+        self._notify_leadership()
 
     def _open(self, records: Sequence[VersionedRecord]) -> Steps[None]:
         yield from self.append(ControllerResult(records, None, is_atomic=True), "this controller has become active")
@@ -241,23 +241,23 @@ class Controller:
         was_active = self._is_active
         self._claimed_epoch = None
         self._is_active = False
-        parked, self._parked = self._parked, deque()
+        parked, self._deferred = self._deferred, deque()
         for entry in parked:
             _refuse(entry.reply)
         self._work.drop()
         self._image = EMPTY_IMAGE
         self.sessions.end()
         self._tasks.end()
-        self._news.close()
+        self._change_logger.close()
         if was_active:
             logger.info("No longer the active controller; %d request(s) were still waiting.", len(parked))
-            self._tell_leadership()
+            self._notify_leadership()
 
     def close(self) -> None:
         if self._claimed_epoch is not None:
             self._renounce()
 
-    def _tell_leadership(self) -> None:
+    def _notify_leadership(self) -> None:
         for listener in tuple(self._leadership_listeners):
             listener()
 
@@ -270,7 +270,7 @@ class Controller:
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
             self._work.add(
-                self._answer(request, ControllerRequestContext(version, requester, charge), reply),
+                self._process_request(request, ControllerRequestContext(version, requester, charge), reply),
                 lambda: _refuse(reply),
             )
         else:
@@ -280,24 +280,28 @@ class Controller:
     def do(self, steps: Steps[None]) -> None:
         self._work.add(steps)
 
-    def _answer(self, request: Message, terms: ControllerRequestContext, reply: Reply) -> Steps[None]:
+    def _process_request(
+        self, request: Message, request_context: ControllerRequestContext, reply: Reply
+    ) -> Steps[None]:
         try:
             if _is_late(request):
                 raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request left no time to fulfil it")
             handler = _HANDLERS.get(type(request))
             if handler is not None:
-                decided = handler(self, request, terms)
+                decided = handler(self, request, request_context)
             else:
                 from broker.controller.credentials import handle  # few nodes ever have users or tokens
 
-                decided = handle(self.view, request, terms.version, terms.requester, self.clock, self.random)
+                decided = handle(
+                    self.view, request, request_context.version, request_context.requester, self.clock, self.random
+                )
             outcome: ControllerResult[Message] = (
                 decided if isinstance(decided, ControllerResult) else (yield from decided)
             )
             if outcome.records:
                 offset = yield from self.append(outcome, reason_of(request))
             else:
-                offset = self._last_parked_offset()
+                offset = self._last_deferred_offset()
         except Exception as error:
             if not reply.done():
                 reply.set_exception(error)
@@ -307,17 +311,17 @@ class Controller:
         if offset <= self._loader.published_offset:
             reply.set_result(outcome.response)
         else:
-            self._parked.append(_DeferredResponse(offset, reply, outcome.response))
+            self._deferred.append(_DeferredResponse(offset, reply, outcome.response))
 
-    def _last_parked_offset(self) -> int:
+    def _last_deferred_offset(self) -> int:
         """A request that changes nothing has still seen what others are about to change."""
-        return self._parked[-1].offset if self._parked else -1
+        return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         """Answers the parked requests whose records are in the image. This is the last publisher, so everyone else on
         this node knows them by now."""
-        while self._parked and self._parked[0].offset <= image.offset:
-            entry = self._parked.popleft()
+        while self._deferred and self._deferred[0].offset <= image.offset:
+            entry = self._deferred.popleft()
             if not entry.reply.done():
                 entry.reply.set_result(entry.response)
 
@@ -333,7 +337,7 @@ class Controller:
         for batch in slices(records, MAX_RECORDS_PER_BATCH if outcome.is_atomic else RECORDS_AT_ONCE):
             before = self._image
             last_offset = yield from self._append_batch(batch)
-            yield from self._news.on_records(before, batch, reason)
+            yield from self._change_logger.on_records(before, batch, reason)
             ended = ended_throttles(before, self._image, batch)
             if ended:
                 last_offset = yield from self._append_batch(ended)
@@ -383,10 +387,10 @@ class Controller:
         return ControllerResult([], (yield from reassignment.list_partition_reassignments(self._loader.image, request)))
 
     def _update_features(
-        self, request: UpdateFeaturesRequest, terms: ControllerRequestContext
+        self, request: UpdateFeaturesRequest, request_context: ControllerRequestContext
     ) -> Steps[ControllerResult[Message]]:
         assert self._claimed_epoch is not None
-        context = features.FeatureContext(self._supported_features, self._quorum.kraft_version, terms.version)
+        context = features.FeatureContext(self._supported_features, self._quorum.kraft_version, request_context.version)
         outcome = features.update_features(self.view, request, context)
         if outcome.response.new_kraft_version is not None:
             level = outcome.response.new_kraft_version
@@ -419,12 +423,14 @@ def _is_late(request: Message) -> bool:
 
 
 _HANDLERS: Final[Mapping[type[Message], Handler]] = {
-    CreateTopicsRequest: lambda c, request, terms: topics.create_topics(
-        c.view, request, c.random, terms.version, terms.charge
+    CreateTopicsRequest: lambda c, request, request_context: topics.create_topics(
+        c.view, request, c.random, request_context.version, request_context.charge
     ),
-    DeleteTopicsRequest: lambda c, request, terms: topics.delete_topics(c.view, request, terms.version, terms.charge),
-    CreatePartitionsRequest: lambda c, request, terms: topics.create_partitions(
-        c.view, request, c.random, terms.charge
+    DeleteTopicsRequest: lambda c, request, request_context: topics.delete_topics(
+        c.view, request, request_context.version, request_context.charge
+    ),
+    CreatePartitionsRequest: lambda c, request, request_context: topics.create_partitions(
+        c.view, request, c.random, request_context.charge
     ),
     IncrementalAlterConfigsRequest: lambda c, request, _: configs.incremental_alter_configs(c.view, request),
     AlterConfigsRequest: lambda c, request, _: configs.alter_configs(c.view, request),
@@ -436,7 +442,9 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
     AssignReplicasToDirsRequest: lambda c, request, _: partition_reports.assign_replicas_to_directories(
         c.view, request
     ),
-    BrokerRegistrationRequest: lambda c, request, terms: c.sessions.register(request, terms.version),
+    BrokerRegistrationRequest: lambda c, request, request_context: c.sessions.register(
+        request, request_context.version
+    ),
     BrokerHeartbeatRequest: Controller._heartbeat,
     UnregisterBrokerRequest: lambda c, request, _: brokers.unregister_broker(c.view, request),
     UnregisterControllerRequest: lambda c, request, _: controllers.unregister_controller(c.view, request),

@@ -37,29 +37,29 @@ class ControllerEventQueue:
         self._clock = clock
         self._jobs: deque[_Job] = deque()
         """The queued operations. The first may have started."""
-        self._is_at_work = False
+        self._is_running = False
         """Whether a step is being done in this moment."""
-        self._next_turn: asyncio.Handle | None = None
+        self._next_iteration: asyncio.Handle | None = None
 
     def add(self, steps: Steps[None], give_up: Callable[[], None] = lambda: None) -> None:
         """Queues the work, and starts it immediately if the queue is empty. `give_up` is called instead if it is
         dropped."""
         self._jobs.append(_Job(steps, give_up))
-        if not self._is_at_work and self._next_turn is None:
+        if not self._is_running and self._next_iteration is None:
             self._work()
 
     def drop(self) -> None:
         """Drops all work, including the running operation. A step that calls this must be the last of its operation."""
         jobs, self._jobs = self._jobs, deque()
-        if self._is_at_work:
+        if self._is_running:
             jobs.popleft()
         for job in jobs:
             job.steps.close()
             job.give_up()
 
     def _work(self) -> None:
-        self._next_turn = None
-        self._is_at_work = True
+        self._next_iteration = None
+        self._is_running = True
         end_s = slice_end_s(self._clock)
         try:
             while self._jobs:
@@ -71,9 +71,9 @@ class ControllerEventQueue:
                 if self._clock.monotonic() >= end_s:
                     break
         finally:
-            self._is_at_work = False
+            self._is_running = False
         if self._jobs:
-            self._next_turn = asyncio.get_running_loop().call_soon(self._work)
+            self._next_iteration = asyncio.get_running_loop().call_soon(self._work)
 
     def _is_done(self, steps: Steps[None], end_s: float) -> bool:
         """Continues with the work. Returns False if the slice is over before it is done."""

@@ -81,7 +81,7 @@ class BrokerHeartbeats:
             entry.contact_time_s = None
             entry.controlled_shutdown_offset = -1
 
-    def excuse(self, now_s: float) -> None:
+    def restart_sessions(self, now_s: float) -> None:
         """Restarts every session, because no heartbeats could be received until now."""
         for entry in self._brokers.values():
             if entry.contact_time_s is not None:

@@ -23,7 +23,7 @@ from protocol.metadata.log import NoOpRecord
 
 logger = logging.getLogger(__name__)
 
-EXCUSED_LATENESS_S: Final = 1.0
+STALL_THRESHOLD_S: Final = 1.0
 """A timer that fires later than this shows that the whole process stalled, and that heartbeats may be unread."""
 TIMER_MARGIN_S: Final = 0.001
 """A session expires just after its deadline."""
@@ -49,7 +49,7 @@ class PeriodicTasks:
         self._sessions = sessions
         self._timing = timing
         self._clock = clock
-        self._is_at_work = False
+        self._is_running = False
         """Whether due tasks are still running."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
@@ -72,7 +72,7 @@ class PeriodicTasks:
 
     def end(self) -> None:
         """The controller is no longer active."""
-        self._is_at_work = False
+        self._is_running = False
         self._cancel_timer()
 
     def _due_s(self) -> float:
@@ -90,7 +90,7 @@ class PeriodicTasks:
         """Sets the timer for the next due task. Firing early is harmless, so the timer is replaced only if it would
         fire too late."""
         due_s = self._due_s()
-        if self._is_at_work or due_s == math.inf or (self._timer is not None and self._timer_due_s <= due_s):
+        if self._is_running or due_s == math.inf or (self._timer is not None and self._timer_due_s <= due_s):
             return
         self._cancel_timer()
         delay_s = max(0.0, due_s - self._clock.monotonic())
@@ -108,12 +108,12 @@ class PeriodicTasks:
             return
         now_s = self._clock.monotonic()
         lateness_s = now_s - self._timer_due_s
-        if lateness_s > EXCUSED_LATENESS_S:
+        if lateness_s > STALL_THRESHOLD_S:
             logger.warning(
                 "This process did not run for %.1f s; the brokers are not fenced for this silence.", lateness_s
             )
-            self._sessions.excuse(now_s)
-        self._is_at_work = True
+            self._sessions.restart_sessions(now_s)
+        self._is_running = True
         self._controller.do(self._run_periodic_work())
 
     def _run_periodic_work(self) -> Steps[None]:
@@ -124,7 +124,7 @@ class PeriodicTasks:
                 raise
             logger.warning("A periodic task of the controller failed: %s.", error)
             self.on_append()
-        self._is_at_work = False
+        self._is_running = False
         self.schedule()
 
     def _run_due_tasks(self, now_s: float) -> Steps[None]:

@@ -21,9 +21,9 @@ from collections.abc import Callable
 from typing import Final
 
 WAITING_BYTES_MAX: Final = 1 << 20
-PIECE_BYTES: Final = 1 << 16
+CHUNK_BYTES: Final = 1 << 16
 RETRY_S: Final = 1.0
-PATIENCE_S: Final = 2.0
+DRAIN_TIMEOUT_S: Final = 2.0
 """How long an exiting process waits for a stalled reader."""
 
 
@@ -69,7 +69,7 @@ class NonBlockingOutput(io.TextIOBase):
                 self._add((whole + newline).encode(errors="backslashreplace"))
         return len(text)
 
-    def drain(self, patience_s: float = PATIENCE_S) -> None:
+    def drain(self, timeout_s: float = DRAIN_TIMEOUT_S) -> None:
         """Waits until everything is written, as long as the reader makes progress."""
         with self._changed:
             if self._unfinished:
@@ -78,7 +78,7 @@ class NonBlockingOutput(io.TextIOBase):
             written_bytes = -1
             while self._waiting_bytes and not self._is_refused and written_bytes != self._written_bytes:
                 written_bytes = self._written_bytes
-                self._changed.wait_for(lambda: not self._waiting_bytes or self._is_refused, patience_s)
+                self._changed.wait_for(lambda: not self._waiting_bytes or self._is_refused, timeout_s)
 
     def stop(self) -> None:
         """Stops the thread and discards unwritten lines.
@@ -107,22 +107,22 @@ class NonBlockingOutput(io.TextIOBase):
                 self._changed.wait_for(lambda: self._lines or self._is_stopped)
                 if self._is_stopped:
                     return
-                piece = self._lines.popleft()
-                while self._lines and len(piece) + len(self._lines[0]) <= PIECE_BYTES:
-                    piece += self._lines.popleft()
-            self._write_out(piece)
+                chunk = self._lines.popleft()
+                while self._lines and len(chunk) + len(self._lines[0]) <= CHUNK_BYTES:
+                    chunk += self._lines.popleft()
+            self._write_out(chunk)
             with self._changed:
-                self._waiting_bytes -= len(piece)
+                self._waiting_bytes -= len(chunk)
                 if self._left_out and not self._lines:
                     count, self._left_out = self._left_out, 0
                     self._add(self.format_gap(count).encode(errors="backslashreplace"))
                 self._changed.notify_all()
 
-    def _write_out(self, piece: bytes) -> None:
+    def _write_out(self, chunk: bytes) -> None:
         done = 0
-        while done < len(piece) and not self._is_stopped:
+        while done < len(chunk) and not self._is_stopped:
             try:
-                count = os.write(self._fd, piece[done:])
+                count = os.write(self._fd, chunk[done:])
             except BlockingIOError:
                 # Another process that shares the terminal has made it non-blocking.
                 select.select((), (self._fd,), (), RETRY_S)
@@ -131,7 +131,7 @@ class NonBlockingOutput(io.TextIOBase):
                 self._set_refused(True)
                 if error.errno == errno.EPIPE:
                     # The beginning of this line is lost.
-                    done = piece.rfind(b"\n", 0, done) + 1
+                    done = chunk.rfind(b"\n", 0, done) + 1
                 with self._changed:
                     self._changed.wait_for(lambda: self._is_stopped, RETRY_S)
                 continue
@@ -172,10 +172,10 @@ def take_over() -> None:
         setattr(sys, name, output)
 
 
-def drain(patience_s: float = PATIENCE_S) -> None:
+def drain(timeout_s: float = DRAIN_TIMEOUT_S) -> None:
     """Flushes all output, for a process that exits without interpreter shutdown."""
     for output in _outputs:
-        output.drain(patience_s)
+        output.drain(timeout_s)
 
 
 def _open_standard_descriptors() -> None:

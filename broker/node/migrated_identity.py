@@ -14,7 +14,7 @@ from broker.environment.environment import Environment
 from config.dynamic import ConfigLayers
 from storage.identity import is_returnable, keep_for_good
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 
 class MigratedIdentity:
@@ -34,6 +34,6 @@ class MigratedIdentity:
             try:
                 if is_returnable(files, directory):
                     keep_for_good(files, directory)
-                    _logger.info("%s stays: brokers with ZooKeeper can no longer use it", directory)
+                    logger.info("%s stays: brokers with ZooKeeper can no longer use it", directory)
             except OSError as error:
-                _logger.warning("%s: its old meta.properties stays for now: %s", directory, error)
+                logger.warning("%s: its old meta.properties stays for now: %s", directory, error)

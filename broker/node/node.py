@@ -63,7 +63,7 @@ from storage.failures import explain
 
 T = TypeVar("T")
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 
 class StatusServer(Protocol):
@@ -390,7 +390,7 @@ class Node:
         quorum.loader.install(
             UnsupportedMetadataPublisher(
                 config.insecure_ignore,
-                lambda text: _logger.warning("%s", text),
+                lambda text: logger.warning("%s", text),
                 has_authorizer=authorizer is not None,
             ),
             quorum.cache,
@@ -514,7 +514,7 @@ class Node:
         )
         if self._is_started or not is_plain:  # otherwise the caller of `start` reports the failure
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
-            _logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)
+            logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)
         self.failed.set()
         if not self._faulted.done():
             self._faulted.set_result(None)

@@ -36,7 +36,7 @@ from config.dynamic import ConfigLayers
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 OVERRIDES = "max.connections.per.ip.overrides"
 
@@ -138,7 +138,7 @@ class NodeListeners:
                 close_all(sockets)
                 raise
         if is_for_own_host_only(endpoint.host, sockets):
-            _logger.warning(
+            logger.warning(
                 "listener %s can be reached from this host only, which knows its name as %s (/etc/hosts); for others "
                 "listen on 0.0.0.0, and keep the name in advertised.listeners",
                 *(endpoint, sockets[0].getsockname()[0]),
@@ -162,16 +162,16 @@ class NodeListeners:
             server.close_listener(name)
             close_all(self._bound.pop(name))
             self.endpoints = [endpoint for endpoint in self.endpoints if endpoint.listener_name != name]
-            _logger.info("listener %s is closed", name)
+            logger.info("listener %s is closed", name)
         for name in [name for name in wanted if name not in self._bound]:
             try:
                 security = self._security(wanted[name])
                 self._bind(wanted[name], server.backlog)  # the server finds connections in a moment
             except (OSError, CredentialsError) as error:
-                _logger.error("listener %s cannot be opened: %s", wanted[name], error)
+                logger.error("listener %s cannot be opened: %s", wanted[name], error)
                 continue
             self._keep(server.listen(name, *self._bound[name], security=security))
-            _logger.info("listener %s is open", self.endpoints[-1])
+            logger.info("listener %s is open", self.endpoints[-1])
 
 
 def server_limits(config: NodeConfig) -> ServerLimits:

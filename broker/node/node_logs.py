@@ -24,7 +24,7 @@ from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.reserving_files import with_reserves
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 LOADED_AT_ONCE: Final = 32
 """Logs that one executor call opens or closes."""
@@ -115,7 +115,7 @@ class NodeLogs:
         recovered = sum(not job.directory.had_clean_shutdown for job in jobs)
         if recovered:
             took_s = clock.monotonic() - started_s
-            _logger.info("%d log(s) recovered after an unclean stop, in %.1f s", recovered, took_s)
+            logger.info("%d log(s) recovered after an unclean stop, in %.1f s", recovered, took_s)
 
     def give_up_recovery(self) -> None:
         """Makes `load` return early, without the logs loaded."""
@@ -136,7 +136,7 @@ def _run_jobs(jobs: Sequence[LoadJob | CloseJob]) -> None:
 
 
 def _warn_of_file_limit(files: int) -> None:
-    _logger.warning(
+    logger.warning(
         "more partitions are in use than this process may keep files open for: %d take turns, which is slower. Let it "
         "open more files: `ulimit -n` in a shell, LimitNOFILE= in a systemd unit, --ulimit nofile= for a container",
         files,

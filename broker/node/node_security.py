@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from client.credentials.sasl_login import Login
     from client.credentials.stores import Stores
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 CHECK_INTERVAL_S: Final = 5.0
 """How often key and certificate files are checked for changes."""
@@ -239,15 +239,15 @@ class NodeSecurity:
             terms = None if secured.incoming is None else secured.incoming.tls_state
             if terms is not None and (end := terms.certificate.expires) < now + WARNED_BEFORE:
                 how = "has ended" if end < now else "ends"
-                _logger.warning("listener %s: its certificate %s on %s", secured.name, how, end.date())
+                logger.warning("listener %s: its certificate %s on %s", secured.name, how, end.date())
 
     async def _renew(self, secured: _SecuredListener) -> None:
         try:
             await self._lane.run(secured.renew, secured.with_stores_of(self._config))
         except CredentialsError as error:
-            _logger.error("%s; its old keys and certificates stay in use", error)
+            logger.error("%s; its old keys and certificates stay in use", error)
         else:
-            _logger.info("listener %s: keys and certificates are renewed", secured.name)
+            logger.info("listener %s: keys and certificates are renewed", secured.name)
 
     @property
     def _lane(self) -> Executor:

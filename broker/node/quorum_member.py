@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
     from broker.security.tokens import TokenSettings
 
-_logger = logging.getLogger("broker.node.node")
+logger = logging.getLogger("broker.node.node")
 
 APPEND_LINGER: Final = "controller.quorum.append.linger.ms"
 
@@ -99,7 +99,7 @@ class QuorumMember:
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
         bootstrap = await executor.run(read_bootstrap, files, directory)
-        self.peer_errors = PeerErrorLog(_logger, clock.monotonic)
+        self.peer_errors = PeerErrorLog(logger, clock.monotonic)
         quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints)
         self.reachability = Reachability(
             self.peer_errors, lambda: self.raft.voters, lambda: self.cache.image, quorum_config.bootstrap_servers

@@ -74,7 +74,7 @@ class _Removal:
                 self._start(RETRY_MS)
 
         sweep = Sweep(self._timers, self._key, self._gone(found), self._tombstones, on_end)
-        self._timers.schedule(self._key, delay_ms, sweep.go_on)
+        self._timers.schedule(self._key, delay_ms, sweep.run_slice)
 
     def _gone(self, found: list[str]) -> Iterator[OffsetKey | None]:
         """Yields where offsets are to be removed. The groups that have some go to `found`."""

@@ -68,7 +68,7 @@ class OffsetExpiry:
             self._expired_offsets(now_ms),
             lambda place: self._tombstones_if_expired(place, now_ms),
             on_end,
-        ).go_on(now_ms)
+        ).run_slice(now_ms)
 
     def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
         """Looks at all offsets. The store may change in between."""
@@ -109,8 +109,8 @@ class OffsetExpiry:
                 logger.info("%s: %d groups without members and offsets are removed", self._topic_partition, count)
             self.schedule()
 
-        looks = (group_id if self._is_over(group_id) else None for group_id in self._groups.ids())
-        return Sweep(self._timers, EXPIRY_KEY, looks, self._tombstones_if_over, on_end).go_on(now_ms)
+        candidates = (group_id if self._is_over(group_id) else None for group_id in self._groups.ids())
+        return Sweep(self._timers, EXPIRY_KEY, candidates, self._tombstones_if_over, on_end).run_slice(now_ms)
 
     def _is_over(self, group_id: str) -> bool:
         if group_id in self._store.committed.by_group or group_id in self._store.open_producers:

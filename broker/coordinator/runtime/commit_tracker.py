@@ -88,10 +88,10 @@ def _finish(entry: _DeferredReply, error: ErrorCode) -> None:
 
 
 class CommitTracker:
-    def __init__(self, surroundings: RuntimeContext[Any]) -> None:
+    def __init__(self, context: RuntimeContext[Any]) -> None:
         self.next_offset = 0
         self.high_watermark = 0
-        self._shared = surroundings
+        self._shared = context
         self._loaded_end_offset = 0
         self._last_offsets: dict[str, int] = {}
         """The last record of each entity that has one at or above the high watermark."""

@@ -41,7 +41,7 @@ class Sweep(Generic[T]):
         self._found: list[T] = []
         self._removed = 0
 
-    def go_on(self, now_ms: int) -> CoordinatorResult[None]:
+    def run_slice(self, now_ms: int) -> CoordinatorResult[None]:
         """Does one slice, and sets the timer for the next. This is an operation of the shard."""
         is_last = self._scan()
         removals: list[Sequence[CoordinatorRecord]] = []
@@ -55,7 +55,7 @@ class Sweep(Generic[T]):
             if error or is_last:
                 self._on_end(error, self._removed)
             else:
-                self._timers.schedule(self._key, 0, self.go_on)
+                self._timers.schedule(self._key, 0, self.run_slice)
 
         return CoordinatorResult(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
 

@@ -97,7 +97,7 @@ class LogPruner:
             if is_busy:
                 self._timers.schedule(_PRUNE, 0, self._prune)
 
-        return Sweep(self._timers, _SWEEP, iter(list(self._states)), records_for, on_end).go_on(now_ms)
+        return Sweep(self._timers, _SWEEP, iter(list(self._states)), records_for, on_end).run_slice(now_ms)
 
     # ---- deleting records
 

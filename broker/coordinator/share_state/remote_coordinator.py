@@ -32,9 +32,9 @@ class CoordinatorConnection(Protocol):
 
 
 class RemoteCoordinator:
-    def __init__(self, endpoint: Endpoint, link: CoordinatorConnection, timeout_s: float) -> None:
+    def __init__(self, endpoint: Endpoint, connection: CoordinatorConnection, timeout_s: float) -> None:
         self.endpoint = endpoint
-        self._link = link
+        self._link = connection
         self._timeout_s = timeout_s
         self._waiting: dict[tuple[type[Call], str], _Calls] = {}
         self._senders: set[asyncio.Task[None]] = set()

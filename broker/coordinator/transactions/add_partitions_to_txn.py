@@ -104,21 +104,21 @@ class AddPartitionsToTxnManager:
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> Answer[Errors]:
         """Asks the coordinator. The response has the errors of partitions, in terms that producers know."""
-        question = _PendingRequest(transaction, partitions, operation)
+        pending = _PendingRequest(transaction, partitions, operation)
         broker_id = self._coordinator_of(transaction.transactional_id)
         endpoint = None if broker_id is None else self._endpoint_of(broker_id)
         if broker_id is None or endpoint is None or self._is_closed:
-            question.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            pending.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         elif broker_id == self._node_id:
-            self._ask_here(question)
+            self._ask_here(pending)
         else:
             broker = self._brokers.get(broker_id)
             if broker is None or broker.endpoint != endpoint:
                 if broker is not None:
                     broker.close()
                 broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
-            broker.ask(question)
-        return map_result(answer_of(question.answer), self._count_failures)
+            broker.ask(pending)
+        return map_result(answer_of(pending.answer), self._count_failures)
 
     def _count_failures(self, errors: Errors) -> Errors:
         self.failures += len(errors)
@@ -131,18 +131,18 @@ class AddPartitionsToTxnManager:
         partition = topic.partitions.get(partition_for(transactional_id, len(topic.partitions)))
         return None if partition is None or partition.leader < 0 else partition.leader
 
-    def _ask_here(self, question: _PendingRequest) -> None:
+    def _ask_here(self, pending: _PendingRequest) -> None:
         def answered(response: AddPartitionsToTxnResponse) -> None:
-            _complete_requests(response, {question.transaction.transactional_id: question})
-            question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
+            _complete_requests(response, {pending.transaction.transactional_id: pending})
+            pending.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
 
         def done(later: asyncio.Future[AddPartitionsToTxnResponse]) -> None:
             try:
                 answered(later.result())
             finally:
-                question.fail(ErrorCode.NETWORK_EXCEPTION)
+                pending.fail(ErrorCode.NETWORK_EXCEPTION)
 
-        answer = self.local(AddPartitionsToTxnRequest(transactions=[question.request()]))
+        answer = self.local(AddPartitionsToTxnRequest(transactions=[pending.request()]))
         if isinstance(answer, asyncio.Future):
             answer.add_done_callback(done)
         else:
@@ -159,43 +159,43 @@ class AddPartitionsToTxnManager:
 class _BrokerQueue:
     """The pending requests for another broker."""
 
-    def __init__(self, endpoint: Endpoint, link: CoordinatorConnection) -> None:
+    def __init__(self, endpoint: Endpoint, connection: CoordinatorConnection) -> None:
         self.endpoint = endpoint
-        self._link = link
+        self._link = connection
         self._waiting: dict[str, _PendingRequest] = {}
         self._asking: asyncio.Task[None] | None = None
         self._is_closed = False
 
-    def ask(self, question: _PendingRequest) -> None:
-        transactional_id, epoch = question.transaction.transactional_id, question.transaction.producer_epoch
+    def ask(self, pending: _PendingRequest) -> None:
+        transactional_id, epoch = pending.transaction.transactional_id, pending.transaction.producer_epoch
         present = self._waiting.get(transactional_id)
         if present is not None:
             present_epoch = present.transaction.producer_epoch
             if present_epoch > epoch:
-                question.fail(ErrorCode.INVALID_PRODUCER_EPOCH)
+                pending.fail(ErrorCode.INVALID_PRODUCER_EPOCH)
                 return
             is_same = present_epoch == epoch
             present.fail(ErrorCode.NETWORK_EXCEPTION if is_same else ErrorCode.INVALID_PRODUCER_EPOCH)
-        self._waiting[transactional_id] = question
+        self._waiting[transactional_id] = pending
         if self._asking is None:
             self._asking = asyncio.get_running_loop().create_task(self._run())
 
     async def _run(self) -> None:
         try:
             while self._waiting and not self._is_closed:
-                questions, self._waiting = self._waiting, {}
-                await self._send(questions)
+                requests, self._waiting = self._waiting, {}
+                await self._send(requests)
         finally:
             self._asking = None
 
-    async def _send(self, questions: dict[str, _PendingRequest]) -> None:
-        request = AddPartitionsToTxnRequest(transactions=[each.request() for each in questions.values()])
+    async def _send(self, requests: dict[str, _PendingRequest]) -> None:
+        request = AddPartitionsToTxnRequest(transactions=[each.request() for each in requests.values()])
         try:
             response = await self._link.send(request)
         except UnsupportedVersionError as error:
             logger.warning("%s cannot verify transactions, so none is verified: %s", self.endpoint, error)
-            for question in questions.values():
-                question.answer.give({})
+            for pending in requests.values():
+                pending.answer.give({})
         except OSError as error:
             # Another place logs which brokers cannot be reached, and not for each producer.
             logger.debug("%s could not be reached to verify transactions: %s", self.endpoint, str(error) or repr(error))
@@ -203,31 +203,31 @@ class _BrokerQueue:
             logger.exception("%s could not be reached to verify transactions", self.endpoint)
         else:
             assert isinstance(response, AddPartitionsToTxnResponse)
-            _complete_requests(response, questions)
+            _complete_requests(response, requests)
         finally:
-            for question in questions.values():
-                question.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
+            for pending in requests.values():
+                pending.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
 
     def close(self) -> None:
         self._is_closed = True
         self._link.close()
         if self._asking is not None:
             self._asking.cancel()
-        for question in self._waiting.values():
-            question.fail(ErrorCode.NETWORK_EXCEPTION)
+        for pending in self._waiting.values():
+            pending.fail(ErrorCode.NETWORK_EXCEPTION)
 
 
-def _complete_requests(response: AddPartitionsToTxnResponse, questions: Mapping[str, _PendingRequest]) -> None:
+def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[str, _PendingRequest]) -> None:
     if response.error_code:
         code = ErrorCode(response.error_code)
         # A producer can do nothing about brokers that may not talk to each other.
         if code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             code = ErrorCode.INVALID_TXN_STATE
-        for question in questions.values():
-            question.fail(code)
+        for pending in requests.values():
+            pending.fail(code)
         return
     for result in response.results_by_transaction:
-        asked = questions.get(result.transactional_id)
+        asked = requests.get(result.transactional_id)
         if asked is not None:
             asked.answer.give(
                 {

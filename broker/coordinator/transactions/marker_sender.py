@@ -192,7 +192,7 @@ class MarkerSender:
             return
         answer = self._local.write(request_of(entries))
         if not isinstance(answer, asyncio.Future):
-            self.answered(entries, answer)
+            self.on_response(entries, answer)
             return
 
         def on_done(done: asyncio.Future[WriteTxnMarkersResponse]) -> None:
@@ -203,7 +203,7 @@ class MarkerSender:
             if done.cancelled() or error is not None:
                 self._send_later(entries)
             else:
-                self.answered(entries, done.result())
+                self.on_response(entries, done.result())
 
         self._local_responses.add(answer)
         answer.add_done_callback(on_done)
@@ -218,7 +218,7 @@ class MarkerSender:
                 wanted.append(entry)
         return wanted
 
-    def answered(self, entries: Iterable[MarkerEntry], response: WriteTxnMarkersResponse) -> None:
+    def on_response(self, entries: Iterable[MarkerEntry], response: WriteTxnMarkersResponse) -> None:
         errors = errors_of(response)
         for entry in entries:
             if not entry.pending.is_cancelled:
@@ -329,4 +329,4 @@ class _MarkerQueue:
             self._sender.failed(entries)
         else:
             assert isinstance(response, WriteTxnMarkersResponse)
-            self._sender.answered(entries, response)
+            self._sender.on_response(entries, response)

@@ -279,12 +279,12 @@ class TransactionShard:
         return transaction is not None and transaction.state.is_prepared and transactional_id not in self.completing
 
     def _complete_when_committed(self, transactional_id: str, delay_ms: int) -> None:
-        def look(now_ms: int) -> CoordinatorResult[None]:
+        def check(now_ms: int) -> CoordinatorResult[None]:
             return CoordinatorResult(
                 None, saw=(transactional_id,), on_done=lambda error, _: self._on_decided(transactional_id, error)
             )
 
-        self._timers.schedule(("decided", transactional_id), delay_ms, look)
+        self._timers.schedule(("decided", transactional_id), delay_ms, check)
 
     def _begin_markers(self, transactional_id: str) -> None:
         if not self._awaits_markers(transactional_id):
@@ -372,8 +372,10 @@ class TransactionShard:
             return (tombstone(transactional_id),) if self._has_expired(transactional_id, now_ms) else ()
 
         ids = list(self.transactions)
-        looks = (transactional_id if self._has_expired(transactional_id, now_ms) else None for transactional_id in ids)
-        return Sweep(self._timers, EXPIRY_KEY, looks, tombstones, on_end).go_on(now_ms)
+        candidates = (
+            transactional_id if self._has_expired(transactional_id, now_ms) else None for transactional_id in ids
+        )
+        return Sweep(self._timers, EXPIRY_KEY, candidates, tombstones, on_end).run_slice(now_ms)
 
     def _has_expired(self, transactional_id: str, now_ms: int) -> bool:
         transaction = self.transactions.get(transactional_id)

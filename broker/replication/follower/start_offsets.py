@@ -20,17 +20,17 @@ DISK_FULL_RETRY_S: Final = 1.0
 class FollowerStartOffsets:
     def __init__(self, manager: ReplicaManager) -> None:
         self._manager = manager
-        self._told: dict[Replica, int] = {}
+        self._reported: dict[Replica, int] = {}
         """The old offset that is still reported, for logs whose new start offset is not on disk yet."""
 
     def told(self, replica: Replica) -> int:
         start_offset = replica.log.log_start_offset
-        return min(self._told.get(replica, start_offset), start_offset)
+        return min(self._reported.get(replica, start_offset), start_offset)
 
     def moved(self, replica: Replica, before: int) -> None:
         """Checkpoints the replica's new log start offset. Until that is done, `before` is reported."""
         if replica.log.log_start_offset > replica.log.segments[0].base_offset:
-            self._told.setdefault(replica, before)
+            self._reported.setdefault(replica, before)
             self._write(replica)
 
     def _write(self, replica: Replica) -> None:
@@ -41,10 +41,10 @@ class FollowerStartOffsets:
     def _written(self, replica: Replica, offset: int) -> None:
         log = replica.log
         if replica.is_stopped or log.failure is not None:
-            self._told.pop(replica, None)
+            self._reported.pop(replica, None)
         elif log.log_start_offset != offset:
             return  # The offset has advanced again, and that write is in progress.
         elif self._manager.directories.of(log).is_checkpoint_due:
             asyncio.get_running_loop().call_later(DISK_FULL_RETRY_S, self._write, replica)
-        elif self._told.pop(replica, None) is not None:
+        elif self._reported.pop(replica, None) is not None:
             self._manager.fetchers.has_stored_start(replica)

@@ -88,7 +88,7 @@ class FetchPartition:
         self.current_leader_epoch = request.current_leader_epoch
         self.last_fetched_epoch = request.last_fetched_epoch
 
-    def is_news(self, answer: FetchResponse.PartitionData) -> bool:
+    def has_changed(self, answer: FetchResponse.PartitionData) -> bool:
         """Whether an incremental response must carry `answer`."""
         return (
             bool(answer.records)
@@ -99,7 +99,7 @@ class FetchPartition:
             or answer.diverging_epoch.epoch >= 0
         )
 
-    def told(self, answer: FetchResponse.PartitionData) -> None:
+    def record_sent(self, answer: FetchResponse.PartitionData) -> None:
         """Records the values last sent to the client."""
         # A follower ignores the high watermark in an error or a divergence, so the next response repeats it.
         is_taken = not answer.error_code and answer.diverging_epoch.epoch < 0
@@ -282,7 +282,7 @@ class _FullContext(FetchContext):
     def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
         partitions: Partitions = {}
         for partition, answer in answers:
-            partition.told(answer)
+            partition.record_sent(answer)
             partitions[partition.key] = partition
         session_id = self._sessions.create(
             partitions,
@@ -324,8 +324,8 @@ class _IncrementalContext(FetchContext):
         news = []
         for pair in answers:
             partition, answer = pair
-            if partition.is_news(answer):
-                partition.told(answer)
+            if partition.has_changed(answer):
+                partition.record_sent(answer)
                 news.append(pair)
                 if answer.records:
                     session.awake[partition.key] = session.awake.pop(partition.key)
@@ -335,7 +335,7 @@ class _IncrementalContext(FetchContext):
     def foreseen(self, answers: Answers) -> Answers:
         if self._session.epoch != self._epoch:
             return []
-        return [pair for pair in answers if pair[0].is_news(pair[1])]
+        return [pair for pair in answers if pair[0].has_changed(pair[1])]
 
     def throttled(self) -> tuple[ErrorCode, int, Answers]:
         session = self._session

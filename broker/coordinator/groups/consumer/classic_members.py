@@ -116,7 +116,7 @@ class ClassicMembers:
             others = [each for each in group.members.values() if each is not present]
             if may_downgrade([*others, after], self._settings):
                 return self._downgrade(group, change, others, reply, now_ms)
-        member = self._rebalances.go_on(group, change, reported, now_ms, new)
+        member = self._rebalances.reconcile_member(group, change, reported, now_ms, new)
         response = _join_response(member)
 
         def on_done(error: ErrorCode, now_ms: int) -> None:

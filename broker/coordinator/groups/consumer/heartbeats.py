@@ -70,7 +70,7 @@ class ConsumerHeartbeats:
         before, present = self._member(group, member_id, request, new)
         change = MemberUpdate(before, _update_member(before, client, request), present)
         self._patterns.check(group, change.after.pattern)
-        member = self._rebalances.go_on(group, change, request.topic_partitions, now_ms, new)
+        member = self._rebalances.reconcile_member(group, change, request.topic_partitions, now_ms, new)
         self._sessions.prolong(group.group_id, member)
         if member.state is not before.state or member.epoch != before.epoch:
             self._sessions.await_revocation(group.group_id, member)

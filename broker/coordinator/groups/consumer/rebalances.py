@@ -57,7 +57,7 @@ class ConsumerRebalancer:
         self._settings = settings
         self._counters = counters
 
-    def go_on(
+    def reconcile_member(
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
         """Returns the member in its next state. The records of all that has changed go to `new`."""

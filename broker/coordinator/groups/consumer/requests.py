@@ -44,9 +44,9 @@ class ConsumerRequests:
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
         """Raises ApiError for a request that is invalid regardless of its group."""
-        mistake = _validation_error(request, client.api_version)
-        if mistake is not None:
-            raise ApiError(ErrorCode.INVALID_REQUEST, mistake)
+        problem = _validation_error(request, client.api_version)
+        if problem is not None:
+            raise ApiError(ErrorCode.INVALID_REQUEST, problem)
         served = self._shards.settings.consumer_assignors
         if request.server_assignor is not None and request.server_assignor not in served:
             raise ApiError(

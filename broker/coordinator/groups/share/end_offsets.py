@@ -40,7 +40,7 @@ class EndOffsets:
         self._image = image
         self._endpoint_of = endpoint_of
         self._connect = connect
-        self._links: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
+        self._connections: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
 
     async def of(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
@@ -85,7 +85,7 @@ class EndOffsets:
         ]
         try:
             request = ListOffsetsRequest(replica_id=CONSUMER_ID, topics=topics)
-            response = await self._link(leader, endpoint).send(request, timeout_s=TIMEOUT_S)
+            response = await self._connection_to(leader, endpoint).send(request, timeout_s=TIMEOUT_S)
         except (OSError, UnsupportedVersionError):
             return {}
         assert isinstance(response, ListOffsetsResponse)
@@ -96,14 +96,14 @@ class EndOffsets:
             if each.error_code == ErrorCode.NONE
         }
 
-    def _link(self, broker_id: int, endpoint: Endpoint) -> CoordinatorConnection:
-        known = self._links.get(broker_id)
+    def _connection_to(self, broker_id: int, endpoint: Endpoint) -> CoordinatorConnection:
+        known = self._connections.get(broker_id)
         if known is None or known[0] != endpoint:
             if known is not None:
                 known[1].close()
-            known = self._links[broker_id] = endpoint, self._connect(endpoint)
+            known = self._connections[broker_id] = endpoint, self._connect(endpoint)
         return known[1]
 
     def close(self) -> None:
-        for _, link in self._links.values():
-            link.close()
+        for _, connection in self._connections.values():
+            connection.close()

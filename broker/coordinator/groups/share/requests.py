@@ -54,9 +54,9 @@ class ShareRequests:
         group_id = request.group_id
         if not self._shards.is_active:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        mistake = _validation_error(request)
-        if mistake is not None:
-            return _error_response(ApiError(ErrorCode.INVALID_REQUEST, mistake)).response
+        problem = _validation_error(request)
+        if problem is not None:
+            return _error_response(ApiError(ErrorCode.INVALID_REQUEST, problem)).response
 
         def operation(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return heartbeat(shard.share, client, request, now_ms)

@@ -90,5 +90,5 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
             self._sweeps_count += 1
             key = "share-deleted-topics", str(self._sweeps_count)
             self._timers.schedule(
-                key, delay_ms, Sweep(self._timers, key, iter(list(self.groups)), records_for, on_end).go_on
+                key, delay_ms, Sweep(self._timers, key, iter(list(self.groups)), records_for, on_end).run_slice
             )

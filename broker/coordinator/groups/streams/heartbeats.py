@@ -81,7 +81,7 @@ class StreamsHeartbeats:
             return self._leave(group, request, now_ms)
         reported = reports.reported_tasks(request)
         known_as, before = self._member(group, request, reported, new)
-        at = self._rebalances.situation(group, _topology(group, request, new), now_ms)
+        at = self._rebalances.context(group, _topology(group, request, new), now_ms)
         if reported is not None and at.layout.problem is None:
             reports.check_tasks(reported, before, at.layout)
         if request.task_offsets is not None or request.task_end_offsets is not None:

@@ -58,7 +58,7 @@ class StreamsRebalancer:
         self._timers = timers
         self._counters = counters
 
-    def situation(self, group: StreamsGroup, topology: Topology, now_ms: int) -> RebalanceContext:
+    def context(self, group: StreamsGroup, topology: Topology, now_ms: int) -> RebalanceContext:
         return RebalanceContext(
             group, topology, *group.layout(topology), self._settings.streams(group.group_id), now_ms
         )
@@ -105,7 +105,7 @@ class StreamsRebalancer:
         if self._groups.get(group.group_id) is not group or group.is_empty or group.topology is None:
             return NOTHING
         new: list[CoordinatorRecord] = []
-        at = self.situation(group, group.topology, now_ms)
+        at = self.context(group, group.topology, now_ms)
         self.assign(at, self.next_epoch(at, None, new), group.members.values(), new)
         return CoordinatorResult(None, new)
 

@@ -22,9 +22,9 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatReque
 
 def check_request(request: Request) -> None:
     """Rejects a request that is invalid regardless of its group."""
-    mistake = _validation_error(request)
-    if mistake is not None:
-        raise ApiError(ErrorCode.INVALID_REQUEST, mistake)
+    problem = _validation_error(request)
+    if problem is not None:
+        raise ApiError(ErrorCode.INVALID_REQUEST, problem)
     if request.topology is not None:
         check_topology(request.topology)
 

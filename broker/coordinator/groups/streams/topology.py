@@ -94,8 +94,8 @@ def check_topology(topology: StreamsGroupHeartbeatRequest.Topology) -> None:
     if len({each.subtopology_id for each in topology.subtopologies}) < count:
         raise invalid("Two subtopologies have the same id.")
     for subtopology in topology.subtopologies:
-        for mistake in _validation_errors(subtopology):
-            raise invalid(mistake)
+        for problem in _validation_errors(subtopology):
+            raise invalid(problem)
 
 
 def _validation_errors(subtopology: StreamsGroupHeartbeatRequest.Subtopology) -> Iterator[str]:

@@ -49,7 +49,7 @@ class Swept:
     def slice(self, error: ErrorCode = ErrorCode.NONE) -> tuple[int, list[int]]:
         """Returns how many entries were looked at, and what was removed."""
         before = self.looks
-        operation, self.timers.next = self.timers.next or self.sweep.go_on, None
+        operation, self.timers.next = self.timers.next or self.sweep.run_slice, None
         outcome: CoordinatorResult[None] = operation(0)
         assert outcome.on_done is not None and self.timers.next is None, "the next slice waits for this one"
         removed = [int(record.key.group) for record in outcome.records if isinstance(record.key, GroupMetadataKey)]
