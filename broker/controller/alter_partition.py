@@ -1,4 +1,4 @@
-"""What brokers report of their partitions: changes of the ISR, and the directories in which they put replicas.
+"""Handles AlterPartition (a leader shrinks or expands the ISR) and AssignReplicasToDirs.
 
 Counterpart: ReplicationControlManager.alterPartition and handleAssignReplicasToDirs (KIP-497, KIP-841, KIP-858,
 KIP-903).
@@ -88,8 +88,8 @@ def _alter(
         assert isinstance(message, PartitionChangeRecord)
         partition = partition.merge(message)
         if message.leader not in (broker_id, NO_LEADER_CHANGE):
-            # The change has completed a reassignment that moved the leader. It is made, and answered with an error all
-            # the same, so that the old leader looks at the metadata again.
+            # The change completed a reassignment that moved the leader. It is applied but returns an error, so that the
+            # old leader refreshes its metadata.
             return _error(data.partition_index, ErrorCode.NEW_LEADER_ELECTED)
     return AlterPartitionResponse.PartitionData(
         partition_index=data.partition_index,

@@ -1,4 +1,4 @@
-"""The life of a broker in the cluster: registration, heartbeats, fencing, controlled shutdown, and removal.
+"""The controller's side of the broker lifecycle: registration, heartbeats, fencing, controlled shutdown, and removal.
 
 A broker that registers is fenced at first. Once its heartbeats show that it has replayed its own registration it is
 unfenced, and leaderless partitions that it may lead get a leader. It is fenced again when its session ends, or, in a
@@ -52,13 +52,13 @@ IN_CONTROLLED_SHUTDOWN: Final = 1
 
 # The stored epoch of a broker that never registered. It differs from -1, which requests have when they know no epoch.
 NEVER_REGISTERED: Final = -2
-# From this version on a request has the epoch in which the broker stopped cleanly.
+# From this version on a request has the epoch in which the broker shut down cleanly.
 FIRST_VERSION_WITH_PREVIOUS_EPOCH: Final = 3
 
 
 class RegistrationContext(NamedTuple):
     """`next_offset` is that of the next record to be written, and becomes the epoch of a new incarnation.
-    `has_valid_session` says that the broker of this id was heard of within its session."""
+    `has_valid_session` says that the broker of this id has sent a heartbeat within its session timeout."""
 
     request_version: int
     next_offset: int
@@ -189,7 +189,7 @@ def _previous_incarnation_records(
     view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, is_clean: bool
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that take the previous incarnation out of the ISRs. It is no longer eligible either where it may
-    have lost records: by an unclean stop, or with a log directory. `view` has the new registration."""
+    have lost records: by an unclean shutdown, or with a log directory. `view` has the new registration."""
     broker_id = new.broker_id
 
     def may_lead(partition: PartitionRegistration) -> bool:
@@ -249,7 +249,7 @@ def heartbeat_records(
     current: BrokerControlState,
     following: BrokerControlState,
 ) -> Steps[list[VersionedRecord]]:
-    """Returns the records for a heartbeat that changes the broker's state, or what is known of its directories."""
+    """Returns the records for a heartbeat that changes the state of the broker or of its directories."""
     records: list[VersionedRecord] = []
     broker = view.image.cluster.brokers[request.broker_id]
     metadata_version = view.image.features.metadata_version
@@ -286,8 +286,8 @@ def heartbeat_response(
 
 
 def leaving_records(view: ControllerView, broker: BrokerRegistration, most: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that take the broker out of in-sync replicas, in `most` partitions at most. Those that have no
-    other in sync are left."""
+    """Returns records that remove the broker from the ISRs of up to `most` partitions. Skips partitions where it is the
+    only in-sync replica."""
 
     def is_shared(partition: PartitionRegistration) -> bool:
         return len(partition.isr) > 1 and broker.id in partition.isr

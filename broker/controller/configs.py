@@ -1,8 +1,8 @@
-"""Dynamic configuration: the records that IncrementalAlterConfigs and AlterConfigs turn into.
+"""Dynamic configuration: turns IncrementalAlterConfigs and AlterConfigs requests into records.
 
-Each resource has its own error, and is changed as a whole or not at all. AlterConfigs, the legacy call, replaces all of
-a resource's configuration: keys that it does not name are removed. For brokers a record is written even if the value
-stays the same, so that they read again what the value refers to, such as a key store.
+Each resource has its own error, and is changed atomically. AlterConfigs, the legacy call, replaces all of a resource's
+configuration: keys that it does not name are removed. For brokers a record is written even if the value stays the same,
+so that they reload the file that it names, such as a key store.
 
 Counterpart: ConfigurationControlManager and the configuration handlers of ControllerApis (KIP-226, KIP-339).
 """

@@ -1,16 +1,16 @@
-"""The controller: turns requests into records of the metadata log, while this node leads the quorum.
+"""The controller: turns requests into metadata records while this node leads the quorum.
 
     request -> pure function (speculative image) -> records + response
             -> replayed into the speculative image -> appended -> committed, and published on this node -> answered
 
-The speculative image is the committed one plus everything that this controller has appended, so two requests in flight
-see each other. One thing is decided after the other, in steps, so that the loop is free for others in between
-(event_queue.py). A controller becomes active once the loader has applied all that was committed before. When it loses
-leadership it drops the speculative image and fails the parked requests with NOT_CONTROLLER before anything else
-happens. A standby has no state of its own: it takes over from the loader's image. Answers wait until the loader has
-published the records, not only until they are committed, so a client can see on this node what it was told is done.
+The speculative image is the committed one plus everything that this controller has appended, so concurrent requests see
+each other's effects. Requests are processed one at a time, in steps that yield to the event loop (event_queue.py). A
+controller becomes active once the loader has applied all earlier commits. When it loses leadership, it first drops the
+speculative image and fails pending requests with NOT_CONTROLLER. A standby has no state of its own: it starts from the
+loader's image. A response waits until its records are published, not merely committed, so that the client can see the
+change on this node.
 
-What it knows of live brokers is in broker_sessions.py, what it does without being asked in periodic_tasks.py.
+Broker liveness is in broker_sessions.py, and background work in periodic_tasks.py.
 
 Counterpart: QuorumController, OffsetControlManager (KIP-631).
 """
@@ -101,17 +101,17 @@ logger = logging.getLogger(__name__)
 _MARKERS = (BeginTransactionRecord, EndTransactionRecord, AbortTransactionRecord)
 
 Reply: TypeAlias = "asyncio.Future[Message]"
-# A handler takes requests of the class that it is registered for. Those that may take long return steps.
+# A handler takes requests of the class that it is registered for. Slow handlers return steps.
 Handler: TypeAlias = (
     "Callable[[Controller, Any, ControllerRequestContext], ControllerResult[Any] | Steps[ControllerResult[Any]]]"
 )
 
 RECORDS_AT_ONCE: Final = 500
-"""How many records of an outcome that need not be atomic are one batch."""
+"""The batch size for the records of a non-atomic result."""
 
 
 class ControllerRequestContext(NamedTuple):
-    """What a request comes with: its version, who asks, and who pays for it."""
+    """A request's version, its principal, and the quota that it is charged to."""
 
     version: int
     requester: str
@@ -141,8 +141,8 @@ class Controller:
         is_known_config: ConfigFilter | None = None,
     ) -> None:
         """`local_incarnation` is that of the broker in this process, which is alive as long as this controller is. An
-        earlier incarnation with this node's id is dead, because this process holds the log directories, so nobody has
-        to wait for its session to end."""
+        earlier incarnation with this node's id is dead, because this process holds the log directories, so its session
+        need not expire first."""
         self._settings = settings
         self._rules = rules
         self._quorum = quorum
@@ -154,7 +154,7 @@ class Controller:
         self._is_known_config = is_known_config
         self._supported_features = supported_features()
         self._leadership_listeners: list[Callable[[], None]] = []
-        # The epoch that this node leads, whether it has become active in it, and what it holds then.
+        # The epoch that this node leads, whether it is active in that epoch, and the state of an active controller.
         self._claimed_epoch: int | None = None
         self._is_active = False
         self._is_refused = False
@@ -185,7 +185,7 @@ class Controller:
         return self._image
 
     def add_leadership_listener(self, listener: Callable[[], None]) -> None:
-        """Has the listener called when this controller has become active, and when it no longer is."""
+        """Registers a listener that is called when this controller becomes active or inactive."""
         self._leadership_listeners.append(listener)
 
     # ---- leadership
@@ -264,9 +264,9 @@ class Controller:
     # ---- requests
 
     def handle(self, request: Message, version: int, requester: str = "", charge: Charge = NO_CHARGE) -> Reply:
-        """Starts the request when all that was asked before is decided, so mostly at once. The future has the response
-        once the records are published here, or an ApiError. `requester` is the principal, for requests whose answer
-        depends on it. `charge` is told of the partitions that are created and deleted."""
+        """Queues the request; usually it starts immediately. The future gets the response once the records are
+        published here, or an ApiError. `requester` is the principal, for requests that depend on it. `charge` is called
+        for created and deleted partitions."""
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
             self._work.add(
@@ -307,19 +307,19 @@ class Controller:
                 reply.set_exception(error)
             return
         if reply.done():
-            return  # Whoever asked is gone.
+            return  # The caller is gone.
         if offset <= self._loader.published_offset:
             reply.set_result(outcome.response)
         else:
             self._deferred.append(_DeferredResponse(offset, reply, outcome.response))
 
     def _last_deferred_offset(self) -> int:
-        """A request that changes nothing has still seen what others are about to change."""
+        """Even a read-only request has seen uncommitted changes, and must wait for them."""
         return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Answers the parked requests whose records are in the image. This is the last publisher, so everyone else on
-        this node knows them by now."""
+        """Completes the requests whose records are in the image. This is the last publisher, so the rest of the node
+        already knows the records."""
         while self._deferred and self._deferred[0].offset <= image.offset:
             entry = self._deferred.popleft()
             if not entry.reply.done():
@@ -357,7 +357,7 @@ class Controller:
         except BatchTooLargeError as error:
             raise ApiError(ErrorCode.POLICY_VIOLATION, f"The request asks for too much at once: {error}.") from None
         except Exception as error:
-            # No controller is better than a log that cannot be replayed.
+            # Losing the controller is better than writing a log that cannot be replayed.
             logger.critical("The controller made records that cannot be replayed.", exc_info=error)
             self._on_fault(error)
             raise
@@ -415,7 +415,7 @@ _WITH_DEADLINE: Final = (
 
 
 def _is_late(request: Message) -> bool:
-    """Whether the request allows no time at all. One that asks for nothing needs none."""
+    """Whether the request's timeout is already over. An empty request cannot time out."""
     if not isinstance(request, _WITH_DEADLINE) or request.timeout_ms > 0:
         return False
     asked = request.topic_partitions if isinstance(request, ElectLeadersRequest) else request.topics

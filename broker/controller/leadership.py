@@ -1,6 +1,6 @@
-"""How leaders and in-sync replicas change when brokers come, go, shut down or lose directories, and by elections.
+"""Leader elections and ISR changes, on request or when brokers join, leave, shut down or lose directories.
 
-What may concern all partitions is work in steps (event_queue.py).
+Operations that may touch all partitions run in steps (event_queue.py).
 
 Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsrs, BrokersToElrs.
 """
@@ -57,7 +57,7 @@ def lies_in(directory: Uuid, broker_id: int) -> IsConcerned:
 def concerned_partitions(
     image: MetadataImage, is_concerned: IsConcerned, most: int | None = None
 ) -> Steps[list[PartitionRef]]:
-    """Returns the partitions of which `is_concerned` says so, `most` at most."""
+    """Returns up to `most` partitions that satisfy `is_concerned`."""
     found: list[PartitionRef] = []
     for ref in image.topics.partitions():
         if is_concerned(ref[2]):
@@ -134,7 +134,7 @@ def elect_leaders(view: ControllerView, request: ElectLeadersRequest) -> Steps[C
         for partition_id in partition_ids:
             error = _elect_leader(view, name, partition_id, election, records)
             yield
-            # Where all partitions were asked for, the answer leaves out those that need no election.
+            # Where all partitions were asked for, the response leaves out those that need no election.
             if request.topic_partitions is None and error.code == ErrorCode.ELECTION_NOT_NEEDED:
                 continue
             result.partition_result.append(

@@ -1,7 +1,7 @@
 """One change of one partition: its leader, its ISR and its replicas, in one PartitionChangeRecord.
 
 The caller says what the ISR, the replicas and the rest shall become; `build` completes a reassignment that has become
-possible, elects a leader where the present one no longer qualifies, keeps the eligible leader replicas, and returns a
+possible, elects a leader where the current one no longer qualifies, keeps the eligible leader replicas, and returns a
 record of exactly what changes, or None. Rules kept here:
 
 - a new leader comes from the ISR, or from the ELR if the ISR is empty; from anywhere only by an unclean election, which
@@ -9,7 +9,7 @@ record of exactly what changes, or None. Rules kept here:
 - the ELR has only replicas with all acknowledged records: they left the ISR when it was too small to acknowledge more,
   and have kept their log since;
 - if the ISR and the ELR are empty, every candidate has stopped uncleanly. The last known leader is then elected, but
-  never with a log that was created anew;
+  never with a log that was created again;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
 - without ELR, the last member of the ISR is never removed: that ISR is all that knows what was acknowledged.
 
@@ -47,8 +47,8 @@ class ElectionType(Enum):
 
 
 class PartitionChange:
-    """Collects what the partition shall become, starting from what it is. `is_acceptable_leader` says whether a broker
-    is alive and the directory of its replica is online."""
+    """Collects the target state of a partition, starting from its current state. `is_acceptable_leader` says whether a
+    broker is alive and its replica's directory is online."""
 
     def __init__(
         self,
@@ -252,7 +252,8 @@ def completed_reassignment(
     """Returns (replicas, ISR) after the reassignment, or None if it cannot end now.
 
     All added replicas must be in sync. If the replication factor falls, all that stay must be, because ending the
-    reassignment would otherwise leave a smaller ISR than going on with it."""
+    reassignment would otherwise leave a smaller ISR than continuing with it.
+    """
     if not removing and not adding:
         return None
     new_isr, new_replicas = without(isr, removing), without(replicas, removing)
@@ -278,8 +279,8 @@ class Reassignment(NamedTuple):
 
 
 class ReassignmentRevert(NamedTuple):
-    """What a partition goes back to when its reassignment is cancelled. It `is_unclean` if only added replicas are in
-    sync, because one of the others then has to lead without being known to have everything."""
+    """The state that a partition reverts to when its reassignment is cancelled. It `is_unclean` if only added replicas
+    are in sync, because a replica that may lack records then has to lead."""
 
     replicas: tuple[int, ...]
     isr: tuple[int, ...]

@@ -1,7 +1,7 @@
-"""What every controller function takes and returns.
+"""The input and result types of controller functions.
 
 A controller function is pure: it reads a `ControllerView` (the speculative image, settings, the rules of configuration
-keys) and returns an `ControllerResult` of records to append and the response to send once they are committed. It never
+keys) and returns a `ControllerResult` of records to append and the response to send once they are committed. It never
 changes anything.
 
 Counterpart: ControllerResult, ControllerRequestContext.
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 Response_co = TypeVar("Response_co", covariant=True)
 
-# Kafka's bounds on what one request of a user may do.
+# Kafka's limits for one user request.
 MAX_RECORDS_PER_USER_OPERATION = 10_000
 MAX_PARTITIONS_PER_REQUEST = 10_000
 # The most records of one Raft batch; outcomes that need not be atomic are cut into batches of this size.
@@ -44,7 +44,7 @@ class EffectiveConfig(NamedTuple):
 
 
 class ListRules(Protocol):
-    """What the controller must know to append values to a key and to remove some."""
+    """The rules needed to append values to a list key and to subtract them."""
 
     def is_list(self, resource_type: int, key: str) -> bool: ...
 
@@ -52,7 +52,7 @@ class ListRules(Protocol):
 
 
 class ConfigRules(ListRules, Protocol):
-    """What the controller must know of configuration keys."""
+    """The controller's rules for configuration keys."""
 
     def validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
         """Raises ApiError if the resource's name, a key or a value of its whole new configuration is not valid."""
@@ -83,7 +83,7 @@ class ControllerSettings(NamedTuple):
     tokens: TokenSettings | None = None
     """None where there are no delegation tokens."""
     ignores_letter_case: bool = False
-    """Whether the file system of this node does."""
+    """Whether this node's file system is case-insensitive."""
 
 
 class ControllerView(NamedTuple):
@@ -121,7 +121,7 @@ class ControllerResult(NamedTuple, Generic[Response_co]):
 
 
 class ActiveController(Protocol):
-    """What the controller's own parts use of it."""
+    """The interface of the controller for its own components."""
 
     @property
     def is_active(self) -> bool: ...
@@ -130,13 +130,12 @@ class ActiveController(Protocol):
     def view(self) -> ControllerView: ...
 
     def do(self, steps: Steps[None]) -> None:
-        """Does the work once all is done that was asked for before. It may raise ApiError; it is dropped if this
-        controller is active no longer."""
+        """Queues the work. It may raise ApiError, and is dropped if this controller is no longer active."""
         ...
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
-        """Has the records written, and returns the offset of the last. This is a part of the work that `do` does.
-        `reason` is for the node's own log."""
+        """Appends the records and returns the offset of the last. Call this only within work passed to `do`. `reason`
+        is for logging."""
         ...
 
 
