@@ -181,8 +181,8 @@ class ConfigLayers:
                 values[name] = _parsed_or(key, text, values[name])
         return values
 
-    def check_topic(self, overrides: Mapping[str, str]) -> None:
-        """Raises ConfigError (UnknownKeyError) unless a topic may set all of these together."""
+    def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
+        """Raises ConfigError (UnknownKeyError) unless a topic may set all of these together, in place of the old."""
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
@@ -192,8 +192,17 @@ class ConfigLayers:
         shortest, longest = values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]
         if as_int(shortest) > as_int(longest):
             raise ConfigError(f"min.compaction.lag.ms ({shortest}) must not be above max.compaction.lag.ms ({longest})")
-        if values["remote.storage.enable"]:
+        is_tiered = values["remote.storage.enable"]
+        was_tiered = self.topic_values(old_overrides or {})["remote.storage.enable"]
+        if is_tiered and not was_tiered:
             raise ConfigError(f"remote.storage.enable = true: {REFUSALS['remote-storage']}")
+        if is_tiered and "compact" in as_list(values["cleanup.policy"]):
+            raise ConfigError("a topic with remote.storage.enable = true cannot be compacted")
+        if was_tiered and not is_tiered and not values["remote.log.delete.on.disable"]:
+            raise ConfigError(
+                "without remote.storage.enable the topic loses its records in remote storage: set "
+                "remote.log.delete.on.disable = true to confirm this"
+            )
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
         """Raises ConfigError unless this broker can run with these dynamic settings, per-broker or cluster-wide, in

@@ -27,6 +27,7 @@ from fsck.checks.directory import DirectoryReport
 from fsck.checks.findings import Finding, FindingKind
 from fsck.metadata_salvage import SalvagedMetadata
 from fsck.repairs.archive import Archive
+from fsck.repairs.checkpoints import read_offsets
 from fsck.repairs.directory import ClusterInfo
 from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
 from protocol.errors import DecodeError
@@ -40,12 +41,14 @@ from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 from storage.checkpoints import (
     LEADER_EPOCH_CHECKPOINT,
+    LOG_START_OFFSET_CHECKPOINT,
     PARTITION_METADATA,
     decode_leader_epochs,
     decode_partition_metadata,
 )
 from storage.files import Files, ReadableFiles
 from storage.leftovers import segment_files
+from storage.log_setup import remote_end_offset
 
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
@@ -55,6 +58,7 @@ _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     "__transaction_state": {"cleanup.policy": "compact"},
 }
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
+_TIERED: Final = {**_KEEP_ALL, "remote.storage.enable": "true"}
 _RECORDS_AT_A_TIME: Final = 256
 _REPLACE: Final = (
     "replace this controller as if its disk was lost, while a majority of the others runs: `barnabas format -t"
@@ -308,6 +312,7 @@ class _Planner:
         delta.replay(ProducerIdsRecord(broker_id=-1, broker_epoch=-1, next_producer_id=next_producer_id))
         topics = {topic.name: topic.id for topic in image.topics.by_id.values()}
         restored = []
+        tiered = self._tiered_topics()
         for path, report in self._reports.items():
             for name, log in sorted(report.logs.items()):
                 topic_id = topics.get(name.topic, log.topic_id)
@@ -317,7 +322,7 @@ class _Planner:
                     topics[name.topic] = topic_id
                     restored.append(name.topic)
                     delta.replay(TopicRecord(name=name.topic, topic_id=topic_id))
-                    for key, value in _SETTINGS.get(name.topic, _KEEP_ALL).items():
+                    for key, value in _SETTINGS.get(name.topic, _TIERED if name.topic in tiered else _KEEP_ALL).items():
                         delta.replay(
                             ConfigRecord(
                                 resource_type=ResourceType.TOPIC, resource_name=name.topic, name=key, value=value
@@ -325,6 +330,16 @@ class _Planner:
                         )
                 delta.replay(self._partition(topic_id, name, path))
         return delta.apply(MetadataProvenance()), restored
+
+    def _tiered_topics(self) -> set[str]:
+        """Return the topics with a log whose start offset and leader epochs both lie before its first segment."""
+        topics = set()
+        for path, report in self._reports.items():
+            starts, _ = read_offsets(self._files, f"{path}/{LOG_START_OFFSET_CHECKPOINT}")
+            for name, start_offset in starts.items():
+                if name in report.logs and start_offset < (remote_end_offset(self._files, f"{path}/{name}") or 0):
+                    topics.add(name.topic)
+        return topics
 
     def _partition(self, topic_id: Uuid, name: TopicPartition, path: str) -> PartitionRecord:
         node_id = self._node_id

@@ -87,8 +87,9 @@ class LogDirectory:
         as of now."""
         name, start_offset = log.topic_partition, log.log_start_offset
         self._note(self.recovery_points, name, log.recovery_point)
-        # Where it begins with a segment, its files tell.
-        self._note(self.log_start_offsets, name, start_offset if start_offset > log.segments[0].base_offset else None)
+        # Where it begins with a segment, its files tell. Apache Kafka does not look at those of a tiered log.
+        is_implied = start_offset == log.segments[0].base_offset and not (log.config.is_tiered and start_offset)
+        self._note(self.log_start_offsets, name, None if is_implied else start_offset)
         self._note(self.first_dirty_offsets, name, log.first_dirty_offset)
 
     def _note(self, offsets: dict[TopicPartition, int], name: TopicPartition, offset: int | None) -> None:

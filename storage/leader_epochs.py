@@ -94,6 +94,9 @@ class LeaderEpochs:
     def earliest(self) -> EpochEntry | None:
         return EpochEntry(self._epochs[0], self._start_offsets[0]) if self._epochs else None
 
+    def begin_before(self, offset: int) -> bool:
+        return bool(self._start_offsets) and self._start_offsets[0] < offset
+
     @property
     def previous(self) -> int | None:
         """The epoch before the last one."""

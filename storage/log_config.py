@@ -29,6 +29,10 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Whether cleanup.policy has `compact`."""
     deletes_old_segments: bool = True
     """Whether cleanup.policy has `delete`."""
+    is_tiered: bool = False
+    """Whether remote.storage.enable is set. Apache Kafka may then have moved the oldest segments to remote storage,
+    and finds them by the log start offset and the leader epochs. It deletes those that lie before either. So both stay
+    as they are, and retention deletes nothing."""
     delete_retention_ms: int = 86_400_000
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = UNLIMITED

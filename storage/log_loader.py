@@ -100,10 +100,15 @@ class LogLoader:
             log_end_offset = self._log_start_offset
             recovery_point = min(recovery_point, log_end_offset)
             segments.append(self._new_segment(log_end_offset))
-        log_start_offset = max(self._log_start_offset, segments[0].base_offset)
+        log_start_offset = local_start_offset = max(self._log_start_offset, segments[0].base_offset)
         self._leader_epochs.truncate_from_end(log_end_offset)
-        self._leader_epochs.truncate_from_start(log_start_offset)
-        self._load_producers(segments, log_start_offset, log_end_offset)
+        if self._config.is_tiered:
+            log_start_offset = self._log_start_offset
+        else:
+            self._leader_epochs.truncate_from_start(log_start_offset)
+        # The snapshot at the first local segment has the producers and open transactions of the remote part.
+        has_remote_part = self._leader_epochs.begin_before(local_start_offset)
+        self._load_producers(segments, log_start_offset if has_remote_part else local_start_offset, log_end_offset)
         # A node may load thousands of logs that nobody will use.
         segments[-1].close_file()
         return LoadedLog(segments, log_start_offset, log_end_offset, recovery_point, self._truncated_bytes)

@@ -11,6 +11,7 @@ from storage import checkpoints
 from storage.failures import CorruptLogError
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
+from storage.leftovers import base_offsets_of
 from storage.log_config import LogConfig
 from storage.segment import Segment
 
@@ -68,6 +69,13 @@ def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
     except DecodeError as e:
         logger.warning("%s: rebuilding the leader epochs: %s", directory, e)
         return None
+
+
+def remote_end_offset(files: Files, directory: str) -> int | None:
+    """Return the base offset of the first segment if the leader epochs begin before it, as those of a tiered log do."""
+    epochs = read_leader_epochs(files, directory)
+    first = min(base_offsets_of(files.list_dir(directory)), default=0)
+    return first if epochs is not None and epochs.begin_before(first) else None
 
 
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment]) -> None:

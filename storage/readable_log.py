@@ -25,6 +25,7 @@ from storage import transaction_index
 from storage.failures import storage_error
 from storage.files import File
 from storage.leader_epochs import LeaderEpochs
+from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
 from storage.open_segments import OpenSegments
 from storage.segment import Segment
@@ -41,6 +42,7 @@ class ReadableLog:
     topic_partition: TopicPartition
     log_dir: str
     segments: list[Segment]
+    config: LogConfig
     log_start_offset: int
     log_end_offset: int
     leader_epochs: LeaderEpochs
@@ -85,6 +87,9 @@ class ReadableLog:
         # Retention, on another thread, may have changed one before the other was read.
         log_start_offset = max(self.log_start_offset, segments[0].base_offset)
         if not log_start_offset <= start_offset <= end_offset:
+            if self.is_remote(start_offset):
+                # After OFFSET_OUT_OF_RANGE a consumer would skip these records, and commit that.
+                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {start_offset} is in tiered storage only")
             message = f"offset {start_offset} is not within [{log_start_offset}, {end_offset}]"
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, message)
         max_offset = min(max_offset, end_offset)
@@ -219,11 +224,18 @@ class ReadableLog:
             except OSError as e:
                 self._check_replaced(segments, e)
 
-    def earliest_offset(self) -> TimestampAndOffset:
-        """Return the log start offset, with its leader epoch if that is known."""
-        earliest = self.leader_epochs.earliest
-        known = earliest is not None and earliest.start_offset <= self.log_start_offset
-        return TimestampAndOffset(NO_TIMESTAMP, self.log_start_offset, earliest.epoch if known and earliest else None)
+    @property
+    def local_start_offset(self) -> int:
+        """The first offset that can be read. It lies above the log start offset only in a tiered log."""
+        return max(self.log_start_offset, self.segments[0].base_offset)
+
+    def is_remote(self, offset: int) -> bool:
+        return self.config.is_tiered and self.log_start_offset <= offset < self.segments[0].base_offset
+
+    def earliest_offset(self, *, is_local: bool = True) -> TimestampAndOffset:
+        """Return the local start offset or the log start offset, with its leader epoch if that is known."""
+        offset = self.local_start_offset if is_local else self.log_start_offset
+        return TimestampAndOffset(NO_TIMESTAMP, offset, self.leader_epochs.epoch_for_offset(offset))
 
     def latest_offset(self) -> TimestampAndOffset:
         return TimestampAndOffset(NO_TIMESTAMP, self.log_end_offset, _epoch(self.leader_epochs.latest))

@@ -42,6 +42,8 @@ def count_deletable(
     count = count_prefix(
         segments, _below_log_start(log_start_offset, is_disk_full and log_start_offset >= log_end_offset)
     )
+    if config.is_tiered:
+        return count
     if config.deletes_old_segments and config.retention_bytes >= 0:
         rest = segments[count:]
         excess_bytes = sum(segment.size for segment in rest) - config.retention_bytes

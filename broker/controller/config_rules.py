@@ -130,7 +130,7 @@ class NodeConfigRules:
     def _validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
         match resource.type:
             case ResourceType.TOPIC:
-                self._layers.check_topic(config)
+                self._layers.check_topic(config, old_config)
             case ResourceType.BROKER:
                 if resource.name and not resource.name.isdecimal():
                     raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is no node id.")

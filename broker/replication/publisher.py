@@ -20,9 +20,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple
+
+import msgspec
 
 from broker.environment.environment import Clock, Executor
 from broker.environment.time_slicing import TimeSlicer, grouped, slices
@@ -40,6 +43,7 @@ from broker.replication.topic_settings import TopicSettings, topic_settings
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
+from raft.log_throttle import LogThrottle
 from storage.directory import LoadJob, LogDirectory
 from storage.failures import TransientStorageError
 from storage.log import Log
@@ -112,6 +116,7 @@ class ReplicaPublisher:
         """Partitions whose logs are retried after a full disk, with their topic ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
         """Resolved settings by topic overrides, which most topics share."""
+        self._tiered_throttle = LogThrottle(math.inf)
         self._has_new_defaults = False
         """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
 
@@ -128,8 +133,9 @@ class ReplicaPublisher:
         self._image = image
 
     def log_config(self, topic: str) -> LogConfig:
-        """Returns the configuration with which to open a log at the start, as far as the metadata is known by then."""
-        return self._settings_of(topic).log_config
+        """Returns the configuration with which to open a log at the start, as far as the metadata is known by then.
+        Every log counts as tiered until it is hosted, because the opposite assumption cannot be undone."""
+        return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         self._image = image
@@ -302,6 +308,12 @@ class ReplicaPublisher:
         state = Partition(name, wanted.topic_id, self._node_id)
         settings = self._settings_of(name.topic)
         partition_log.update_config(settings.log_config)
+        if settings.log_config.is_tiered and self._tiered_throttle.is_due(name.topic, self._clock.monotonic()):
+            logger.warning(
+                "%s has remote.storage.enable=true, and tiered storage is not supported: its records in remote "
+                "storage cannot be read, and retention deletes none of its local ones",
+                name.topic,
+            )
         high_watermark = self._high_watermarks.get(name)
         if high_watermark is not None:
             partition_log.update_high_watermark(high_watermark)

@@ -95,6 +95,7 @@ def _log_config(values: Mapping[str, ConfigValue], node: NodeConfig) -> LogConfi
         file_delete_delay_ms=as_int(values["file.delete.delay.ms"]),
         is_compacted="compact" in policies,
         deletes_old_segments="delete" in policies,
+        is_tiered=bool(values["remote.storage.enable"]),
         delete_retention_ms=as_int(values["delete.retention.ms"]),
         min_compaction_lag_ms=as_int(values["min.compaction.lag.ms"]),
         max_compaction_lag_ms=as_int(values["max.compaction.lag.ms"]),

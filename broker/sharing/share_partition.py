@@ -111,7 +111,7 @@ class SharePartition:
         elif strategy == "latest":
             self._begin(replica_log.high_watermark, stored)
         elif strategy == "earliest":
-            self._begin(replica_log.log_start_offset, stored)
+            self._begin(replica_log.local_start_offset, stored)
         else:
             since_ms = max(0, self._node.clock.wall_ms() - offset_reset_duration_ms(strategy))
             limit = self.replica.settings.rules.max_decompressed_bytes

@@ -30,6 +30,7 @@ from storage.files import Files, make_dirs_durably
 from storage.leftovers import foreign_among, leftovers_among, segment_files, tidy
 from storage.log import Log
 from storage.log_config import LogConfig
+from storage.log_setup import remote_end_offset
 from storage.producer_snapshot import SUFFIX as SNAPSHOT
 from storage.segment import INDEX, LOG, SWAP, TIME_INDEX, TRANSACTION_INDEX, file_name
 from storage.time_index import NO_TIMESTAMP
@@ -37,7 +38,8 @@ from storage.time_index import NO_TIMESTAMP
 _BESIDE: Final = (INDEX, TIME_INDEX, TRANSACTION_INDEX, SNAPSHOT)
 _UNFINISHED: Final = ".tmp"
 # Nothing is deleted or compacted here. Marking the log as compacted allows gaps in its offsets.
-_CONFIG: Final = LogConfig(is_compacted=True)
+# Any log may be tiered, so its start offset and its old leader epochs stay.
+_CONFIG: Final = LogConfig(is_compacted=True, is_tiered=True)
 
 
 class LogLocation(NamedTuple):
@@ -137,7 +139,7 @@ class LogStep:
             self._remove(set(leftovers).intersection(files.list_dir(path)))
             write_changed(files, self.directory, RECOVERY_POINT_CHECKPOINT, {self.topic_partition: None})
             names = files.list_dir(path)
-            self._remove({*foreign_among(names), *(file_name(*each) for each in _beside(names))})
+            self._remove({*foreign_among(names), *(file_name(*each) for each in self._rebuilt_files(names))})
             state = LogState(is_clean=False, recovery_point=0, log_start_offset=state.log_start_offset)
         log = Log.open(
             files,
@@ -150,7 +152,7 @@ class LogStep:
             clean_shutdown=state.is_clean,
             topic_id=None if files.exists(f"{path}/{PARTITION_METADATA}") else self._topic_id,
         )
-        self.offsets = log.log_start_offset, log.log_end_offset
+        self.offsets = log.local_start_offset, log.log_end_offset
         log.close(self._now_ms)
         files.sync_dir(path)
 
@@ -161,6 +163,12 @@ class LogStep:
                 decode_partition_metadata(self._files.read_bytes(path))
         except DecodeError:
             self._remove([PARTITION_METADATA])
+
+    def _rebuilt_files(self, names: Sequence[str]) -> list[tuple[int, str]]:
+        """Return the files that recovery writes again. It cannot do that for the first producer snapshot of a tiered
+        log, which has the state of the remote part."""
+        first = remote_end_offset(self._files, self.path)
+        return [each for each in _beside(names) if each != (first, SNAPSHOT)]
 
     def _remove(self, names: Iterable[str]) -> None:
         for name in names:
@@ -197,7 +205,7 @@ class LogStep:
         # For batches without timestamps, retention uses the file's modification time.
         files.set_modified_ms(target + _UNFINISHED, files.modified_ms(source))
         names = files.list_dir(self.path)
-        self._remove(file_name(*each) for each in _beside(names) if each[0] == segment.base_offset)
+        self._remove(file_name(*each) for each in self._rebuilt_files(names) if each[0] == segment.base_offset)
         files.rename(target + _UNFINISHED, target)
         files.sync_dir(self.path)
 

@@ -168,7 +168,8 @@ def _look_up(
                 raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
             _fill(response, TimestampAndOffset(NO_TIMESTAMP, end_offset, replica.state.leader_epoch), version)
         case -2 | -4:
-            _fill(response, replica_log.earliest_offset(), version)
+            # A consumer can begin only at a local record, and a follower must learn the true start of a tiered log.
+            _fill(response, replica_log.earliest_offset(is_local=is_client or timestamp == -4), version)
         case -5 | -6:
             _fill(response, _NOTHING_TIERED, version)
         case _:

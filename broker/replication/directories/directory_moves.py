@@ -115,6 +115,8 @@ class DirectoryMoves:
             self._cancel(under_way)
         if replica.log.log_dir == path:
             return
+        if replica.log.config.is_tiered:
+            raise ApiError(ErrorCode.POLICY_VIOLATION, "a copy of a tiered log would lack its old leader epochs")
         if self._directories.offline:
             # The partition may have a future log there.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "no move begins while a log directory is offline")
@@ -148,7 +150,11 @@ class DirectoryMoves:
         move = _Move(replica, future.log_dir, future)
         if future.topic_id != replica.topic_id:
             self._set_aside(future)
+        elif replica.log.config.is_tiered:
+            logger.warning("The move of %s to %s is cancelled: it is tiered.", replica.topic_partition, move.path)
+            self._delete(replica.topic_partition)
         else:
+            future.update_config(replica.log.config)
             self._begin(move)
 
     def adopt(self, topic_partition: TopicPartition, topic_id: Uuid, assigned: Uuid | None) -> Log | None:

@@ -400,9 +400,8 @@ class ReplicaFetcher:
             if self.machine.is_current(state):
                 await replica.truncate_as_follower(cut.offset, state.leader_epoch, is_whole=cut.is_whole)
         except (ApiError, StorageError) as error:
-            is_repeated = state.failures and isinstance(error, TransientStorageError)
-            level = logging.DEBUG if is_repeated else logging.ERROR
-            log.log(level, "%s cannot be truncated: %s", replica.topic_partition, error)
+            if self._manager.failure_throttle.is_due(replica.topic_partition, self._clock.monotonic()):
+                log.error("%s cannot be truncated: %s", replica.topic_partition, error)
             self.machine.pause(state, self._clock.monotonic())
         else:
             self.machine.truncated(state)

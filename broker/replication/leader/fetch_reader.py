@@ -262,6 +262,8 @@ def _read(
     elif not params.is_read_committed and (recent := log.locate_recent(asked.fetch_offset, max_bytes, end_offset)):
         file, position, size = recent
         records = records_at(log, file, position, size)
+    elif params.replica_id >= 0 and log.is_remote(asked.fetch_offset):
+        raise ApiError(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
     else:
         found = log.read(
             asked.fetch_offset,

@@ -333,3 +333,16 @@ def test_a_directory_of_another_node_is_left_alone() -> None:
     plan = planned(files, DATA, OTHER)
     assert not plan.steps
     assert "belongs to node 7" in plan.left[0].problem and "out of log.dirs" in plan.left[0].remedy
+
+
+def test_a_tiered_topic_whose_metadata_is_lost_stays_tiered() -> None:
+    files = sound_node()
+    for name in files.list_dir(f"{DATA}/{ORDERS}"):
+        if name.startswith("0" * 20):
+            files.remove(f"{DATA}/{ORDERS}/{name}")
+    files.write_bytes(f"{DATA}/log-start-offset-checkpoint", b"0\n1\norders 0 0\n")
+    put(FIRST, 300, b"!")(files)
+    mend(files, planned(files))
+    configs = SalvagedMetadata(files, f"{DATA}/{METADATA}").image.configs
+    assert configs.of_topic("orders")["remote.storage.enable"] == "true"
+    assert "remote.storage.enable" not in configs.of_topic("plain")
