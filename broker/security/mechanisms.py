@@ -81,8 +81,8 @@ class PlainServer:
             raise CredentialsRejectedError("no password", "Authentication failed: password not specified")
         expected, shown = self._passwords.get(message.name), _digest(message.password)
         readings = expected or "", as_java_reads(expected or "")
-        is_right = any(hmac.compare_digest(shown, _digest(each)) for each in readings)
-        if expected is None or not is_right:
+        is_valid = any(hmac.compare_digest(shown, _digest(each)) for each in readings)
+        if expected is None or not is_valid:
             raise CredentialsRejectedError(f"user {message.name}: unknown, or a wrong password", _WRONG)
         if message.authorization_id not in ("", message.name):
             raise CredentialsRejectedError(f"user {message.name} asks to be {message.authorization_id}", _OTHER_ID)
@@ -165,14 +165,14 @@ class ScramServer:
 
     def _check(self, final: scram.ClientFinal, first: ClientFirst, response: str, secret: ScramSecret) -> bytes:
         signed = scram.auth_message(first.bare, response, final.without_proof)
-        is_right = scram.is_proof_of(self._mechanism, secret.stored_key, signed, final.proof)
+        is_valid = scram.is_proof_of(self._mechanism, secret.stored_key, signed, final.proof)
         nonce = first.nonce + self._nonce
         # librdkafka before 2.6.1 repeats its own nonce. Kafka 3 accepts that; Kafka 4 does not.
         if final.nonce not in (nonce, first.nonce + nonce):
             raise CredentialsRejectedError(f"user {first.name}: the nonce does not match")
         if final.header != first.header:
             raise CredentialsRejectedError(f"user {first.name}: the header differs from the first message")
-        if secret.identity is None or not is_right:
+        if secret.identity is None or not is_valid:
             what = "delegation token" if first.is_token else "user"
             raise CredentialsRejectedError(f"{what} {first.name}: unknown, or a wrong password")
         self.identity = secret.identity

@@ -9,11 +9,14 @@ JwksFileVerificationKeyResolver.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from broker.security.key_set import SigningKey, matching_keys, parse_keys
+from jwt import PyJWTError
+from jwt.algorithms import ECAlgorithm, OKPAlgorithm, RSAAlgorithm
+
 from client.credentials.errors import CredentialsError
 
 if TYPE_CHECKING:
@@ -23,6 +26,58 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 COOL_DOWN_S: Final = 10.0
+
+
+_READERS: Final[Mapping[str, Any]] = {"RSA": RSAAlgorithm, "EC": ECAlgorithm, "OKP": OKPAlgorithm}
+_TYPES: Final = {
+    **dict.fromkeys(("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"), "RSA"),
+    **dict.fromkeys(("ES256", "ES384", "ES512"), "EC"),
+    "EdDSA": "OKP",
+}
+"""The key type of each algorithm. All are asymmetric, because a shared secret could also forge tokens."""
+
+
+class SigningKey(NamedTuple):
+    type: str
+    id: str | None
+    algorithm: str | None
+    """The key's only algorithm; None allows every algorithm for its type."""
+    key: Any
+    """The public key, as PyJWT takes it."""
+
+
+def parse_keys(data: bytes) -> list[SigningKey]:
+    """Returns the signature keys of a set, skipping other uses and unknown types (RFC 7517, 5). Raises ValueError."""
+    try:
+        entries = json.loads(data)["keys"]
+        return [key for entry in entries if (key := _parse_key(entry)) is not None]
+    except (ValueError, KeyError, TypeError, RecursionError) as error:
+        raise ValueError(f"it is not a JSON Web Key Set ({type(error).__name__})") from None
+
+
+def _parse_key(entry: Any) -> SigningKey | None:
+    """Returns None for a key that is malformed or not for signatures."""
+    try:
+        if entry.get("use") not in (None, "sig") or "verify" not in (entry.get("key_ops") or ["verify"]):
+            return None
+        # Some tools write the private key into the set, too.
+        public = {name: value for name, value in entry.items() if name != "d"}
+        key = _READERS[entry["kty"]].from_jwk(public)
+    except (PyJWTError, ValueError, KeyError, TypeError, AttributeError):
+        return None
+    return SigningKey(entry["kty"], entry.get("kid"), entry.get("alg"), key)
+
+
+def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
+    """Returns the keys that may have signed a token with this header. A missing key id on either side matches any."""
+    algorithm, key_id = header.get("alg"), header.get("kid")
+    return [
+        key
+        for key in keys
+        if key.type == _TYPES.get(str(algorithm))
+        and key.algorithm in (None, algorithm)
+        and (key_id is None or key.id in (None, key_id))
+    ]
 
 
 class RefreshPolicy(NamedTuple):

@@ -188,8 +188,8 @@ def _check_push(instance: ClientInstance, push: PushRequest, now_ms: int) -> Non
     if instance.is_ending:
         raise ApiError(ErrorCode.INVALID_REQUEST, "The client has already sent its terminating push.")
     pushed_ms, asked_ms = instance.pushed_ms, instance.asked_ms
-    has_just_asked = asked_ms is not None and (pushed_ms is None or asked_ms > pushed_ms)
-    is_due = has_just_asked or pushed_ms is None or now_ms - pushed_ms >= instance.wanted.interval_ms
+    just_subscribed = asked_ms is not None and (pushed_ms is None or asked_ms > pushed_ms)
+    is_due = just_subscribed or pushed_ms is None or now_ms - pushed_ms >= instance.wanted.interval_ms
     if is_due:
         instance.pushed_ms = now_ms
     elif not push.is_last:

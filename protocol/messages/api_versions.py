@@ -1,6 +1,6 @@
 """ApiVersions (API key 18): which APIs, versions and features a node supports.
 
-The response header is always version 0 (KIP-511), so that a client can read the answer to a version the node does not
+The response header is always version 0 (KIP-511), so that a client can read the response to a version the node does not
 know.
 """
 

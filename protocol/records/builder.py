@@ -202,20 +202,6 @@ def build_batch(
     return builder.build()
 
 
-def build_control_batch(
-    record_type: ControlRecordType,
-    value: bytes,
-    *,
-    timestamp: int,
-    base_offset: int = 0,
-    partition_leader_epoch: int = NO_PARTITION_LEADER_EPOCH,
-) -> bytes:
-    """A batch of one of KRaft's control records; `value` is the encoded message."""
-    builder = RecordsBuilder(base_offset, is_control=True, partition_leader_epoch=partition_leader_epoch)
-    builder.append_control(timestamp, record_type, value)
-    return builder.build()
-
-
 def build_end_transaction_marker(
     marker: EndTransactionMarker,
     *,

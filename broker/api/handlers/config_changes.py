@@ -134,17 +134,17 @@ def _split_resources(
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
     finished: dict[int, ApiError | None] = {}
     others: list[R] = []
-    for place, resource in enumerate(resources):
+    for index, resource in enumerate(resources):
         yield
         try:
             if counts[resource.resource_type, resource.resource_name] > 1:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "each resource must appear at most once")
             if is_done_here(resource):
-                finished[place] = None
+                finished[index] = None
             else:
                 others.append(resource)
         except ApiError as error:
-            finished[place] = error
+            finished[index] = error
     return finished, others
 
 
@@ -154,12 +154,12 @@ def _merge_results(
     """Merges the local results into the controller's response, in request order."""
     stored = {(each.resource_type, each.resource_name): each for each in response.responses}
     responses = []
-    for place, resource in enumerate(request.resources):
+    for index, resource in enumerate(request.resources):
         yield
-        if place not in finished:
+        if index not in finished:
             responses.append(stored[resource.resource_type, resource.resource_name])
             continue
-        error = finished[place]
+        error = finished[index]
         responses.append(
             type(response).AlterConfigsResourceResponse(
                 error_code=ErrorCode.NONE if error is None else error.code,

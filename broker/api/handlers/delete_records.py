@@ -30,11 +30,11 @@ NO_LOW_WATERMARK: Final = -1
 class _Deletion:
     """The deletion in one partition. `offset` is the new log start offset, once it is known."""
 
-    __slots__ = ("answer", "offset", "replica")
+    __slots__ = ("offset", "replica", "result")
 
     def __init__(self, replica: Replica, response: PartitionResult) -> None:
         self.replica = replica
-        self.answer = response
+        self.result = response
         self.offset: int | None = None
 
 
@@ -101,7 +101,7 @@ def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] 
 
 
 def _delete(deletion: _Deletion, offset: int) -> None:
-    replica, response = deletion.replica, deletion.answer
+    replica, response = deletion.replica, deletion.result
     try:
         if replica.is_stopped:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -139,7 +139,7 @@ def _finish(
     delayed: DelayedProduce | None = None
     for deletion in made:
         assert deletion.offset is not None
-        if deletion.answer.low_watermark < deletion.offset:
+        if deletion.result.low_watermark < deletion.offset:
             if delayed is None:
                 delayed = DelayedProduce(asyncio.get_running_loop(), timeout_ms / 1000)
                 waits.append(delayed.future)
@@ -149,7 +149,7 @@ def _finish(
 
 def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:
     def set_outcome(code: ErrorCode) -> None:
-        response = deletion.answer
+        response = deletion.result
         response.error_code = code
         if code == ErrorCode.NONE:
             response.low_watermark = deletion.replica.low_watermark
@@ -164,7 +164,7 @@ def _checked(made: list[_Deletion], response: DeleteRecordsResponse, context: Re
     for deletion in made:
         log = deletion.replica.log
         is_stored = log.failure is None and not directories.of(log).is_checkpoint_due
-        if not is_stored and deletion.answer.error_code == ErrorCode.NONE:
-            deletion.answer.error_code = ErrorCode.KAFKA_STORAGE_ERROR
-            deletion.answer.low_watermark = NO_LOW_WATERMARK
+        if not is_stored and deletion.result.error_code == ErrorCode.NONE:
+            deletion.result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+            deletion.result.low_watermark = NO_LOW_WATERMARK
     return response

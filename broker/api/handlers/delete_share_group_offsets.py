@@ -22,7 +22,7 @@ async def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContex
     ids = {name: by_name[name].id for name in names if name in by_name and name not in refused}
     results = await requests.delete_offsets(request.group_id, list(ids.values()))
 
-    def answer(name: str) -> Topic:
+    def result_of(name: str) -> Topic:
         topic_id = ZERO_UUID
         if name in refused:
             result = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -34,4 +34,4 @@ async def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContex
             topic_id, result = ids[name], results[ids[name]]
         return Topic(topic_name=name, topic_id=topic_id, error_code=result.error, error_message=result.message)
 
-    return DeleteShareGroupOffsetsResponse(responses=[answer(name) for name in names])
+    return DeleteShareGroupOffsetsResponse(responses=[result_of(name) for name in names])

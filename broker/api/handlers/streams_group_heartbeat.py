@@ -32,27 +32,27 @@ def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> Ha
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
     def heartbeat() -> Answer[StreamsGroupHeartbeatResponse]:
-        heard = context.node.groups.streams.heartbeat(client_of(context), request)
-        return map_result(heard, lambda heard: _respond(heard, context))
+        result = context.node.groups.streams.heartbeat(client_of(context), request)
+        return map_result(result, lambda result: _respond(result, context))
 
     return with_offsets_topic(context, heartbeat)
 
 
-def _respond(heard: HeartbeatResult, context: RequestContext) -> StreamsGroupHeartbeatResponse:
-    for status in heard.response.status or ():
+def _respond(result: HeartbeatResult, context: RequestContext) -> StreamsGroupHeartbeatResponse:
+    for status in result.response.status or ():
         if status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
-            status.status_detail += _create(heard, context)
-    return heard.response
+            status.status_detail += _create(result, context)
+    return result.response
 
 
-def _create(heard: HeartbeatResult, context: RequestContext) -> str:
+def _create(result: HeartbeatResult, context: RequestContext) -> str:
     """Requests the missing topics. Returns a suffix for the status if that is denied or has recently failed."""
     if not context.allows(Operation.CREATE, ResourceType.CLUSTER, log=False):
-        refused = context.refused(Operation.CREATE, ResourceType.TOPIC, heard.to_create, lambda topic: topic.name)
+        refused = context.refused(Operation.CREATE, ResourceType.TOPIC, result.to_create, lambda topic: topic.name)
         if refused:
             return f"; Unauthorized to CREATE on topics {some_of(sorted(refused))}."
     # Back off for two heartbeats, so that every member sees the failure.
-    pause_s = 2 * heard.response.heartbeat_interval_ms / 1000
-    failures = context.node.auto_topics.create_as_given(heard.to_create, context.origin, pause_s)
+    pause_s = 2 * result.response.heartbeat_interval_ms / 1000
+    failures = context.node.auto_topics.create_as_given(result.to_create, context.origin, pause_s)
     reasons = [f"{name} ({reason})" for name, reason in failures.items()]
     return f"; Creation failed: {some_of(reasons, 'more')}." if reasons else ""

@@ -38,7 +38,7 @@ logger = logging.getLogger(__name__)
 FRESH_S: Final = 5.0
 WAIT_S: Final = 2.0
 AGAIN_S: Final = 30.0
-TOLD_AGAIN_S: Final = 300.0
+LOG_INTERVAL_S: Final = 300.0
 
 Ends: TypeAlias = dict[str, dict[int, int]]
 """The high watermarks of partitions, by topic and partition."""
@@ -114,7 +114,7 @@ class _Leader:
         self.ends: Ends = {}
         self._clock = clock
         self._stale_at_s = self._again_at_s = clock.monotonic()
-        self._log_throttle = LogThrottle(TOLD_AGAIN_S)
+        self._log_throttle = LogThrottle(LOG_INTERVAL_S)
 
     async def ask(self, partitions: Partitions) -> None:
         """Requests the high watermarks that are unknown or stale."""

@@ -7,9 +7,8 @@ Counterpart: the JMX exporter's agent; the health routes follow Kubernetes conve
 
 from __future__ import annotations
 
-import importlib
 import logging
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
@@ -21,8 +20,11 @@ from config.node_config import METRICS_PORT, NodeConfig
 
 if TYPE_CHECKING:
     import socket
+    from collections.abc import Awaitable, Callable
 
+    from broker.environment.environment import Clock
     from broker.node.node import Node
+    from broker.web.metrics.node_samples import NodeSamples
 
 logger = logging.getLogger(__name__)
 
@@ -47,7 +49,7 @@ class MetricsListener:
         }
         self.http = HttpServer(handlers, environment.clock, environment.executor)
         self._bound: list[socket.socket] = []
-        self._gatherer: Any = None
+        self._gatherer: NodeSamples | None = None
         self._metrics_page = SharedPage(self._make_metrics, self._clock, self._executor)
         self._diagnosis_page = SharedPage(self._make_diagnosis, self._clock, self._executor)
 
@@ -117,10 +119,22 @@ class MetricsListener:
 
     async def _make_metrics(self) -> tuple[list[bytes], float]:
         if self._gatherer is None:
-            module = await self._executor.run(importlib.import_module, "broker.web.metrics.node_samples")
-            self._gatherer = module.NodeSamples(self._node, self._environment, self._config.metrics_names, self.http)
-        return await self._gatherer.page()  # type: ignore[no-any-return]
+            node_samples = await self._executor.run(_import_node_samples)
+            self._gatherer = node_samples(self._node, self._environment, self._config.metrics_names, self.http)
+        return await self._gatherer.page()
 
     async def _make_diagnosis(self) -> tuple[list[bytes], float]:
-        module = await self._executor.run(importlib.import_module, "broker.web.diagnosis")
-        return await module.diagnosis(self._node, self._config.node_id, self._clock)  # type: ignore[no-any-return]
+        diagnosis = await self._executor.run(_import_diagnosis)
+        return await diagnosis(self._node, self._config.node_id, self._clock)
+
+
+def _import_node_samples() -> type[NodeSamples]:
+    from broker.web.metrics.node_samples import NodeSamples
+
+    return NodeSamples
+
+
+def _import_diagnosis() -> Callable[[Node, int, Clock], Awaitable[tuple[list[bytes], float]]]:
+    from broker.web.diagnosis import diagnosis
+
+    return diagnosis

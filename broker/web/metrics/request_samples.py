@@ -60,16 +60,16 @@ async def connection_samples(
         "failed_reauthentication": [each.failed_reauthentications for each in servers],
     }
     for listener, count in open_by_listener.items():
-        told: dict[str, float] = {"connection_count": count}
+        values: dict[str, float] = {"connection_count": count}
         for name, of_servers in counts.items():
             total = sum(by_listener[listener] for by_listener in of_servers)
-            told[f"{name}_total"] = total
-            told[f"{name}_rate"] = earlier.rate(f"{name} at {listener}", total)
-        told["successful_authentication_no_reauth_total"] = sum(
+            values[f"{name}_total"] = total
+            values[f"{name}_rate"] = earlier.rate(f"{name} at {listener}", total)
+        values["successful_authentication_no_reauth_total"] = sum(
             each.logins_without_reauthentication[listener] for each in servers
         )
-        for prefix, name in itertools.product(_SOCKET_SERVER, told):
-            samples.add(prefix + name, told[name], listener, NETWORK_PROCESSOR)
+        for prefix, name in itertools.product(_SOCKET_SERVER, values):
+            samples.add(prefix + name, values[name], listener, NETWORK_PROCESSOR)
         samples.add("kafka_network_acceptor_acceptorblockedpercent", 0, listener)
     for (software, version, listener), count in by_software.items():
         for prefix, name in zip(_SOCKET_SERVER, ("connections_software", "connections"), strict=True):

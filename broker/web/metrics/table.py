@@ -229,7 +229,7 @@ kafka_server_controllermutation_tokens | gauge | user, client_id | ControllerMut
 kafka_server_controllermutation_throttle_time | gauge | user, client_id | ControllerMutation throttle-time
     Milliseconds that the client was throttled by its quota for changes to topics.
 
-# Rights
+# Authorization
 kafka_server_plugins_authorization_allowed_rate_per_minute | gauge | config, class, role | plugins authorization-allowed-rate-per-minute
     Requests that the authorizer allowed in the last minute.
 kafka_server_plugins_authorization_denied_rate_per_minute | gauge | config, class, role | plugins authorization-denied-rate-per-minute

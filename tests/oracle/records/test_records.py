@@ -13,7 +13,6 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import iter_batches
 from protocol.records.builder import (
     build_batch,
-    build_control_batch,
     build_end_transaction_marker,
 )
 from protocol.records.compression import CompressionType, compress
@@ -31,7 +30,7 @@ from storage.validation import (
     prepare_append,
 )
 from tests.oracle.records.oracle import NOW, Answer, ask, describe_batch, describe_record, texts
-from tests.support.batches import with_payload
+from tests.support.batches import build_control_batch, with_payload
 from tests.unit.protocol.records.test_legacy import compress_old, message
 
 CODECS = list(CompressionType)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import RecordBatch, iter_batches
-from protocol.records.builder import build_batch, build_control_batch, build_end_transaction_marker
+from protocol.records.builder import build_batch, build_end_transaction_marker
 from protocol.records.control import ControlRecordType, EndTransactionMarker
 from protocol.records.record import Record
 from storage.files import DiskFiles
@@ -24,6 +24,7 @@ from storage.producer_entry import (
 )
 from storage.producer_state import ProducerAnalysis, ProducerState
 from storage.validation import AppendOrigin
+from tests.support.batches import build_control_batch
 
 PID = 1000
 NOW = 1_700_000_000_000

@@ -6,7 +6,7 @@ import pytest
 
 from protocol.errors import DecodeError
 from protocol.records.batch import iter_batches
-from protocol.records.builder import RecordsBuilder, build_control_batch, build_end_transaction_marker
+from protocol.records.builder import RecordsBuilder, build_end_transaction_marker
 from protocol.records.control import (
     ControlRecordType,
     EndTransactionMarker,
@@ -15,6 +15,7 @@ from protocol.records.control import (
     encode_control_key,
     encode_end_transaction_marker,
 )
+from tests.support.batches import build_control_batch
 
 
 @pytest.mark.parametrize("record_type", [each for each in ControlRecordType if each >= 0])
