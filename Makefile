@@ -10,56 +10,28 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
 NATIVE_SOURCES := hatch_build.py tools/build_native.py $(wildcard protocol/records/*.[ch])
 PACKAGES := admin barnabas broker client commands config fsck gateway protocol raft schemas storage zookeeper
 
-.PHONY: help setup run cluster check format test long unit conformance conformance-table secured-table tools-table crash sim
+.PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-groups churn directories zookeeper discovery pythons fuzz
 
 help:
-	@echo "make run          a node on 127.0.0.1:9092, data in ./data; installs into .venv what that needs, and no more"
-	@echo "make setup        a virtual environment in .venv with everything, barnabas and the tools for development"
-	@echo "make cluster      three nodes that are one cluster, brokers on 127.0.0.1:9092 to 9094, data in ./data-cluster"
-	@echo "make check        lint, format, types, import rules"
-	@echo "make format       let the formatter rewrite what it would complain about"
-	@echo "make test         all tests but the long ones; those that need Java, kcat or Prometheus say so where it is missing"
-	@echo "make unit         the fast tests only"
-	@echo "make pythons      unit tests and a node with TLS on each Python that is found, and with the oldest libraries that"
-	@echo "                  are allowed; PYTHONS='python3.12 /opt/conda/bin/python' for others"
-	@echo "make long         the slow tests that make test leaves out (need Java, Maven and Chromium; an hour)"
-	@echo "make conformance  compare with Apache Kafka (needs Java and Maven)"
-	@echo "make conformance-table   write down what is compared in tests/conformance/compared.md (after a change of cases)"
-	@echo "make secured-table   write down who is served what in tests/conformance/secured/secured.md, likewise"
-	@echo "make tools-table  have Kafka's own tools ask both; writes tests/tools/*.md (needs Java and Maven)"
-	@echo "make directories  open what Apache Kafka 3.3 to 4.4 wrote, stopped and killed, with checkpoints and without, and"
-	@echo "                  compact logs by turns (needs Java and Maven; half an hour)"
-	@echo "make crash        kill and break nodes under load"
-	@echo "make sim          clusters in virtual time under drawn faults: a fixed set, then random seeds for SECONDS=300"
-	@echo "make fuzz         damaged requests and batches for the compiled helper, under sanitizers, for SECONDS=300 (needs gcc)"
-	@echo "make kafka-tests  run Apache Kafka's own tests here; writes tests/kafka_suite/outcomes.md (needs Java and"
-	@echo "                  Maven; hours)"
-	@echo "make bench        side by side with Apache Kafka; writes bench/RESULTS.md (needs Java and Maven; 80 minutes)."
-	@echo "                  BENCH='--rows lz4' for some rows, BENCH=--resume to go on with a run that was broken off"
-	@echo "make bench-groups 1,000 members of a consumer group, beside Apache Kafka (needs Java and Maven; 8 minutes)"
-	@echo "make churn        an hour of clients, groups and topics that come and go; fails if the node leaks memory or files"
-	@echo "make stalls       how long clients stand still when nodes die, hang or are cut off, beside Apache Kafka; writes"
-	@echo "                  bench/STALLS.md (needs Java, Maven and root; 40 minutes). STALLS='--rows kill' for some rows,"
-	@echo "                  STALLS='--resume --minutes 5' to gather them part by part"
-	@echo "make soak         kill real nodes under load, KILLS=200 times"
-	@echo "make soak-secured the same with TLS, users, rights and quotas, while certificates are renewed and strangers try to"
-	@echo "                  get in"
-	@echo "make soak-transactions   kill nodes and clients at every step of transactions, KILLS=200 times (needs Java)"
-	@echo "make ecosystem    Kafka Streams, Kafka Connect and Flink at work, exactly once, while they and the nodes are killed"
-	@echo "                  (needs Java and Maven; an hour). ECOSYSTEM='--kills 100 --seed 7 --only flink' for others"
-	@echo "make kerberos     log in with tickets of a KDC of its own (needs MIT Kerberos with its headers, and Java)"
-	@echo "make zookeeper    take clusters of Apache Kafka out of ZooKeeper, and give them back (needs Java and Maven; ten"
-	@echo "                  minutes)"
-	@echo "make discovery    nodes that find one another in ZooKeeper, with lost disks and sessions (needs Java and Maven; ten"
-	@echo "                  minutes). DOUBLE_STARTS=10 for fewer races"
-	@echo "make bridge       Kafka's tools of 2.8 and a client like CMAK, by way of ZooKeeper (needs Java and Maven; a minute)"
-	@echo "make docs         write what is generated: pages in docs/ and tests/, config/attributes.py"
-	@echo "make wheel        a wheel in dist/, for this machine"
-	@echo "make wheels       wheels for Linux on x86-64 and arm64, with the compiled helper"
-	@echo "make compose-test the image on a real engine: docker-compose.yml with a node killed, compose files for other"
-	@echo "                  images, Testcontainers (needs Docker). COMPOSE=files/bitnami for a part, --list for names"
+	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
+	@echo "make cluster    start three nodes on 127.0.0.1:9092 to 9094, with their data in ./data-cluster"
+	@echo "make setup      install Barnabas and the development tools into .venv"
+	@echo
+	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
+	@echo "make format     fix what the formatter and the linter can fix"
+	@echo "make unit       run the unit tests of make test"
+	@echo "make test       test every feature; needs only Python (5 minutes)"
+	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
+	@echo "make long       run the tests that are too slow for every change (an hour)"
+	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
+	@echo "make bench      compare the speed with Apache Kafka's (80 minutes)"
+	@echo
+	@echo "make docs       regenerate the generated pages, and config/attributes.py"
+	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
+	@echo
+	@echo "CONTRIBUTING.md lists the other targets."
 
 # .venv has two marks: .run for what a node needs, .setup for the tools of development beside it, which are installed by
 # the first target that needs them.
@@ -107,13 +79,16 @@ format: setup
 	$(BIN)/ruff format .
 
 test: setup
-	$(PYTEST)
+	$(PYTEST) -m 'not extended and not long'
+
+test-all: test
+	$(PYTEST) -m 'extended and not long'
 
 long: setup
 	$(PYTEST) -m long
 
 unit: setup
-	$(PYTEST) tests/unit
+	$(PYTEST) -m 'not extended and not long' tests/unit
 
 pythons: setup
 	$(BIN)/python -m tests.pythons $(PYTHONS)

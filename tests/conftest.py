@@ -13,6 +13,8 @@ import pytest
 from hypothesis import settings
 
 from broker.environment.logs import SUBSYSTEMS
+from tests import tiers
+from tests.support import needs
 from tests.support.node import BarnabasNode, running_node
 
 # A noisy machine is not a failure: examples may take as long as they take.
@@ -81,9 +83,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     short ones come last, so that all workers end at once."""
     items.sort(key=lambda item: item.nodeid.startswith("tests/unit/"))
     for item in items:
+        if not tiers.is_quick(item.nodeid):
+            item.add_marker("extended")
         group = _group(item)
         if group is not None:
             item.add_marker(pytest.mark.xdist_group(group))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    needs.is_quick_test = not (item.get_closest_marker("extended") or item.get_closest_marker("long"))
 
 
 def _group(item: pytest.Item) -> str | None:

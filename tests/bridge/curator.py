@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from tests.support.kafka_peer import QUICK, java_available
 from tests.support.maven import libraries
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 
 VERSION: Final = "2.12.0"
 """What CMAK has."""
@@ -24,7 +24,7 @@ def jars() -> Path:
 
 class CuratorTool:
     def __init__(self, address: str) -> None:
-        needs(java_available(), "java and javac")
+        needs_tool(java_available(), "java and javac")
         self.process = subprocess.Popen(
             ["java", "-Xmx192m", *QUICK, "-cp", f"{jars()}/*", str(SOURCE), address],
             stdin=subprocess.PIPE,

@@ -13,7 +13,7 @@ from typing import Any, Final
 from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import Browser, ConsoleMessage, Dialog, Page, Request, expect, sync_playwright
 
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 from tests.support.node import ROOT
 
 FLAGS: Final = (
@@ -34,7 +34,7 @@ _AXE: Final = """async () => {
 @contextmanager
 def chromium() -> Iterator[Browser]:
     program = shutil.which("chromium") or shutil.which("chromium-browser")
-    needs(program is not None, "Chromium: apt install chromium")
+    needs_tool(program is not None, "Chromium: apt install chromium")
     expect.set_options(timeout=DEADLINE_MS)
     with sync_playwright() as driver, driver.chromium.launch(executable_path=program, args=FLAGS) as browser:
         yield browser

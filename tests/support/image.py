@@ -21,7 +21,7 @@ import shlex
 import subprocess
 import sys
 
-from tests.support.needs import needs, needs_linux
+from tests.support.needs import needs_linux, needs_tool
 from tests.support.node import ROOT
 
 _ENTER = """
@@ -59,7 +59,7 @@ def image_script(script: str, *, timeout_s: float = 280) -> str:
     """What the script says, standard error among it; the test fails where it ends with an error."""
     needs_linux("images are for Linux")
     can_unshare = os.geteuid() == 0 and subprocess.run(["unshare", "-mn", "true"], capture_output=True).returncode == 0
-    needs(can_unshare, "root, and leave to make namespaces")
+    needs_tool(can_unshare, "root, and leave to make namespaces")
     done = subprocess.run(
         ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--net", "--uts", "bash", "-c", _program(script)],
         env={"CLONE": str(ROOT), "VENV": sys.prefix, "PYTHON_HOME": sys.base_prefix},

@@ -18,7 +18,7 @@ from functools import cache
 from pathlib import Path
 
 from tests.support.maven import jar, libraries
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 
 VERSION = "4.4.0"
 ARTIFACTS = (
@@ -65,7 +65,7 @@ def java_available() -> bool:
 @cache
 def kafka_libs(version: str = VERSION) -> Path:
     """The directory with Kafka's jars and all that they need; skips the test where it cannot be had."""
-    needs(java_available(), "java and javac")
+    needs_tool(java_available(), "java and javac")
     there_are = [artifact for artifact in ARTIFACTS if artifact not in LACKING.get(version, ())]
     artifacts = OLDEST.get(version) or [f"org.apache.kafka:{artifact}:{version}" for artifact in there_are]
     return libraries(version, [*artifacts, "org.slf4j:slf4j-nop:1.7.36"])

@@ -5,14 +5,14 @@ from __future__ import annotations
 import shutil
 import subprocess
 
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 from tests.support.node import BarnabasNode
 
 DEADLINE_S = 60
 
 
 def kcat_command(node: BarnabasNode, *arguments: str) -> list[str]:
-    needs(shutil.which("kcat") is not None, "kcat is not installed (Debian package kcat)")
+    needs_tool(shutil.which("kcat") is not None, "kcat is not installed (Debian package kcat)")
     return ["kcat", "-q", "-b", node.bootstrap, *arguments]
 
 

@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 
 FETCH_DEADLINE_S = 900
 FETCH_JAR_DEADLINE_S = 600
@@ -55,7 +55,7 @@ def jar(artifact: str) -> Path:
     def fetch() -> None:
         goal = ("dependency:copy", f"-Dartifact={artifact}", f"-DoutputDirectory={home}")
         _run_maven(goal, home, FETCH_JAR_DEADLINE_S, artifact)
-        needs(path.exists(), f"{path}, which mvn did not write")
+        needs_tool(path.exists(), f"{path}, which mvn did not write")
 
     _fetch_once(home, path.exists, fetch)
     return path
@@ -73,7 +73,7 @@ def _file_name(artifact: str) -> str:
 def _fetch_once(home: Path, is_there: Callable[[], bool], fetch: Callable[[], None]) -> None:
     if is_there():
         return
-    needs(shutil.which("mvn") is not None, f"what belongs in {home}, or mvn to fetch it")
+    needs_tool(shutil.which("mvn") is not None, f"what belongs in {home}, or mvn to fetch it")
     home.mkdir(parents=True, exist_ok=True)
     with (home / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -84,4 +84,4 @@ def _fetch_once(home: Path, is_there: Callable[[], bool], fetch: Callable[[], No
 def _run_maven(goal: Sequence[str], directory: Path, deadline_s: float, what: str) -> None:
     line = ["mvn", "-q", "-B", *goal]
     done = subprocess.run(line, cwd=directory, capture_output=True, text=True, timeout=deadline_s, check=False)
-    needs(done.returncode == 0, f"{what}; mvn said: {done.stdout[-1000:]}")
+    needs_tool(done.returncode == 0, f"{what}; mvn said: {done.stdout[-1000:]}")

@@ -10,6 +10,16 @@ import sys
 
 import pytest
 
+is_quick_test = False
+"""Whether the running test belongs to `make test`. tests/conftest.py sets it."""
+
+
+def needs_tool(available: bool, reason: str) -> None:
+    """Like `needs`, for a program or privilege that `make test` has to do without."""
+    if is_quick_test:
+        pytest.fail(f"a test of `make test` needs {reason}: mark it `extended`")
+    needs(available, reason)
+
 
 def needs(available: bool, reason: str) -> None:
     if available:

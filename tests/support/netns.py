@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.support.needs import needs, needs_linux
+from tests.support.needs import needs_linux, needs_tool
 
 CLONE_NEWNET = 0x40000000
 NAMESPACES = Path("/run/netns")
@@ -40,7 +40,7 @@ class Network:
 
     def __init__(self, count: int) -> None:
         needs_linux("only Linux has network namespaces")
-        needs(namespaces_available(), "network namespaces: root, and ip")
+        needs_tool(namespaces_available(), "network namespaces: root, and ip")
         self.hosts = range(count + 1)
         self._name = f"bt{os.getpid() % 100_000}-{next(_numbers)}"
 

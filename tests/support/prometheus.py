@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 
 START_DEADLINE_S = 60.0
 DEADLINE_S = 60.0
@@ -28,7 +28,7 @@ scrape_configs:
 
 
 def promtool(*arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[str]:
-    needs(shutil.which("promtool") is not None, "promtool is not installed (Debian package prometheus)")
+    needs_tool(shutil.which("promtool") is not None, "promtool is not installed (Debian package prometheus)")
     done = subprocess.run(["promtool", *arguments], input=stdin, capture_output=True, timeout=DEADLINE_S, check=False)
     return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode(), done.stderr.decode())
 
@@ -54,7 +54,7 @@ class Prometheus:
 @contextmanager
 def prometheus_of(metrics_port: int, directory: Path, rules: Path) -> Iterator[Prometheus]:
     """Scrapes twice a second what listens on the port."""
-    needs(shutil.which("prometheus") is not None, "prometheus is not installed (Debian package prometheus)")
+    needs_tool(shutil.which("prometheus") is not None, "prometheus is not installed (Debian package prometheus)")
     configuration, log_file = directory / "prometheus.yml", directory / "prometheus.log"
     configuration.write_text(CONFIGURATION.format(rules=rules, port=metrics_port))
     with log_file.open("wb") as log:

@@ -12,7 +12,7 @@ from typing import Final
 
 from tests.support.kafka_peer import QUICK, java_available
 from tests.support.maven import libraries
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 from tests.support.ports import free_ports
 
 VERSION: Final = "3.8.4"
@@ -57,7 +57,7 @@ class ZooKeeperServer:
         }
         file = self.directory / "zoo.cfg"
         file.write_text("".join(f"{key}={value}\n" for key, value in settings.items() if value))
-        needs(java_available(), "java and javac")
+        needs_tool(java_available(), "java and javac")
         libs = libraries(f"zookeeper-{VERSION}", ARTIFACTS)
         line = ["java", "-Xmx192m", *QUICK, *self._jvm, "-cp", f"{libs}/*"]
         with (self.directory / "zookeeper.log").open("ab") as log:

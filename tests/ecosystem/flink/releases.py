@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tests.support.kafka_peer import java_available
 from tests.support.maven import libraries
-from tests.support.needs import needs
+from tests.support.needs import needs_tool
 
 LOGGER = "org.slf4j:slf4j-simple:1.7.36"
 
@@ -37,5 +37,5 @@ FLINK_2_2 = Release("2.2.1", "5.0.0-2.2")
 
 @cache
 def jars(release: Release) -> Path:
-    needs(java_available(), "java and javac")
+    needs_tool(java_available(), "java and javac")
     return libraries(release.name, release.artifacts)

@@ -51,6 +51,7 @@ def test_the_installed_extension_keeps_reference_counts():
     assert find_drift(native.__file__) == CLEAN
 
 
+@pytest.mark.extended
 def test_built_by_the_newest_python(tmp_path):
     needs_linux("nm reads ELF files")
     newest = find_newest_python()
@@ -60,6 +61,7 @@ def test_built_by_the_newest_python(tmp_path):
     assert find_drift(library) == CLEAN
 
 
+@pytest.mark.extended
 def test_a_dropped_reference_is_noticed(tmp_path):
     if sys.version_info >= (3, 12):
         pytest.skip("None is immortal")

@@ -1,0 +1,53 @@
+"""Which tests `make test` runs, and which ones `make test-all` adds.
+
+`make test` needs nothing but Python and ends within five minutes on two cores, yet runs every feature end to end. All
+other tests get the mark `extended`, from these tables or from a decorator. Tests with the mark `long` are in neither.
+"""
+
+from fnmatch import fnmatchcase
+
+QUICK = (
+    "unit/*",
+    "clients/*",
+    "console/*",
+    "diagnosis/*",
+    "gateway/*",
+    "registry/*",
+    "released/*",
+    "rest/*",
+    "scenarios/*",
+    "testing/*",
+    "cluster/test_administration.py*",
+    "cluster/test_eligible_leaders.py*",
+    "cluster/test_failover.py*",
+    "cluster/test_logins.py*",
+    "cluster/test_replication.py*",
+    "crash/test_power_cut.py*",
+    "packaging/test_compose_files.py*",
+    "packaging/test_dependencies.py*",
+    "simulation/test_check_*",
+    *(f"simulation/test_simulation.py::test_promises_*[[]{seed}]" for seed in (4, 10, 13, 2003725, 3000001)),
+)
+"""Patterns of test ids below tests/."""
+
+EXCEPT = (
+    # They need a tool.
+    "clients/test_java_clients.py*",
+    "clients/test_kcat.py*",
+    "clients/test_prometheus.py*",
+    "console/test_browser*",
+    # They repeat a check for many random inputs, or at every step of a crash.
+    "unit/broker/security/test_foreign_bytes.py*",
+    "unit/raft/test_crash.py*",
+    "unit/raft/test_simulation.py*",
+    "unit/schemas/test_drawn.py*",
+    "unit/storage/compaction/test_histories.py*",
+    "unit/storage/compaction/test_planted_mistakes.py*",
+    "unit/fsck/checks/test_damage.py*",
+    "unit/tools/*",
+)
+
+
+def is_quick(test_id):
+    name = test_id.removeprefix("tests/")
+    return any(fnmatchcase(name, each) for each in QUICK) and not any(fnmatchcase(name, each) for each in EXCEPT)
