@@ -1,6 +1,6 @@
-"""The leader's half of share groups (KIP-932): which records of a partition are handed out, and to which member.
+"""The partition leader's side of share groups (KIP-932): which records are delivered, and to which member.
 
-`runs.py`, `in_flight.py` and `acquiring.py` are the pure state machine of one share partition. `share_partition.py` is
-its shell: it reads the log, writes to the share coordinator and keeps the timer of the locks. `manager.py` has the
-share partitions and sessions of a broker. The node knows only `sharing.py`, which imports the rest on first use.
+`runs.py`, `in_flight.py` and `acquisition.py` are the pure state machine of one share partition. `share_partition.py`
+does its I/O: it reads the log, writes to the share coordinator and keeps the timer. `manager.py` has the share
+partitions and sessions of a broker. The node imports only `sharing.py` and `context.py`; the rest loads on first use.
 """

@@ -13,7 +13,7 @@ from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
 from broker.replication.leader.delayed import DelayedProduce
 from broker.replication.replica import ACKS_ALL, Replica
-from broker.sharing.sharing import Sharing
+from broker.sharing.context import SharingContext
 from config.dead_letters import ENABLE, problem_with_topic
 from config.definition import as_int
 from protocol.errors import ApiError, ErrorCode
@@ -24,10 +24,10 @@ from storage.validation import prepare_append
 
 TIMEOUT_MS: Final = 25_000
 _NEW_TOPIC: Final = {ENABLE: "true", "message.timestamp.type": "CreateTime"}
-_IS_COMING: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
+_CREATED: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
 
-class Unusable(Exception):
+class UnusableTopicError(Exception):
     """The topic does not take the records, and another attempt would not help."""
 
 
@@ -42,26 +42,26 @@ class Destination(NamedTuple):
 class DeadLetterTopics:
     """Its calls raise Unusable, or else ApiError, OSError or StorageError if a later attempt may succeed."""
 
-    def __init__(self, node: Sharing) -> None:
-        self._node = node
+    def __init__(self, context: SharingContext) -> None:
+        self._context = context
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
 
     async def destination(self, name: str, source_partition: int) -> Destination:
-        if name not in self._node.image().topics.by_name:
+        if name not in self._context.image().topics.by_name:
             self._check_rules(name, is_enabled=None)
             await self._create(name)
-        image = self._node.image()
+        image = self._context.image()
         topic = image.topics.by_name.get(name)
         if topic is None or not topic.partitions:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{name} is being created")
-        values = self._node.layers().topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
+        values = self._context.layers().topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
         self._check_rules(name, is_enabled=bool(values[ENABLE]))
         partition = source_partition % len(topic.partitions)
         leader_id = topic.partitions[partition].leader
         return Destination(name, topic.id, partition, leader_id, as_int(values["max.message.bytes"]))
 
     async def produce(self, destination: Destination, batch: bytes) -> None:
-        replica = self._node.replicas.find_by_id(destination.topic_id, destination.partition)
+        replica = self._context.replicas.find_by_id(destination.topic_id, destination.partition)
         try:
             if replica is not None and replica.state.is_leader:
                 code = await self._append(replica, batch)
@@ -77,23 +77,23 @@ class DeadLetterTopics:
         self._peers.clear()
 
     def _check_rules(self, name: str, *, is_enabled: bool | None) -> None:
-        config = self._node.layers().effective
+        config = self._context.layers().effective
         prefix = config.errors_deadletterqueue_topic_name_prefix or ""
         may_create = config.errors_deadletterqueue_auto_create_topics_enable
         if problem := problem_with_topic(name, prefix, may_create=may_create, is_enabled=is_enabled):
-            raise Unusable(problem)
+            raise UnusableTopicError(problem)
 
     async def _create(self, name: str) -> None:
         configs = [CreateTopicsRequest.CreatableTopicConfig(name=key, value=value) for key, value in _NEW_TOPIC.items()]
         topic = CreateTopicsRequest.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, configs=configs)
-        response = await self._node.controller.send(CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS))
+        response = await self._context.controller.send(CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS))
         assert isinstance(response, CreateTopicsResponse)
         for result in response.topics:
-            if result.error_code not in _IS_COMING:
+            if result.error_code not in _CREATED:
                 _check(ErrorCode(result.error_code), f"{name!r} cannot be created: {result.error_message}")
 
     async def _append(self, replica: Replica, batch: bytes) -> ErrorCode:
-        now_ms, leader_epoch = self._node.clock.wall_ms(), replica.state.leader_epoch
+        now_ms, leader_epoch = self._context.clock.wall_ms(), replica.state.leader_epoch
         appended = replica.append_or_enqueue(
             prepare_append(batch, replica.settings.rules, now_ms=now_ms), ACKS_ALL, now_ms
         )
@@ -109,14 +109,14 @@ class DeadLetterTopics:
         return outcomes[0]
 
     async def _send(self, destination: Destination, batch: bytes) -> ErrorCode:
-        endpoint = self._node.endpoint_of(destination.leader_id)
+        endpoint = self._context.endpoint_of(destination.leader_id)
         if endpoint is None:
             return ErrorCode.LEADER_NOT_AVAILABLE
         known = self._peers.get(destination.leader_id)
         if known is None or known[0] != endpoint:
             if known is not None:
                 known[1].close()
-            known = self._peers[destination.leader_id] = endpoint, self._node.connect(endpoint)
+            known = self._peers[destination.leader_id] = endpoint, self._context.connect(endpoint)
         partition = ProduceRequest.PartitionProduceData(index=destination.partition, records=batch)
         topic = ProduceRequest.TopicProduceData(
             name=destination.topic, topic_id=destination.topic_id, partition_data=[partition]
@@ -128,4 +128,8 @@ class DeadLetterTopics:
 
 def _check(code: ErrorCode, problem: str) -> None:
     if code != ErrorCode.NONE:
-        raise ApiError(code, f"{problem} ({code.name})") if code.retriable else Unusable(f"{problem} ({code.name})")
+        raise (
+            ApiError(code, f"{problem} ({code.name})")
+            if code.retriable
+            else UnusableTopicError(f"{problem} ({code.name})")
+        )

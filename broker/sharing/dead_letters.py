@@ -19,10 +19,10 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from broker.environment.retry import RetryBackoff
-from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, Unusable
+from broker.sharing.context import SharingContext
+from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, UnusableTopicError
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
-from broker.sharing.sharing import Sharing
 from protocol.errors import ApiError, DecodeError
 from protocol.records.batch import HEADER_BYTES, iter_batches
 from protocol.records.builder import RecordsBuilder
@@ -30,16 +30,16 @@ from protocol.records.record import Header, Record, encode_record
 from raft.log_throttle import LogThrottle
 from storage.log import Log
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 REJECTED: Final = "Offset rejected by client."
 OVER_LIMIT: Final = "Offset delivery count exceeded the threshold."
 RECORDS_AT_ONCE: Final = 100
 READ_BYTES: Final = 1024 * 1024
-TOLD_AGAIN_S: Final = 60.0
+LOG_INTERVAL_S: Final = 60.0
 
 
-class Letter(NamedTuple):
+class DeadLetter(NamedTuple):
     offset: int
     delivery_count: int
     is_rejected: bool
@@ -50,15 +50,15 @@ class _Job(NamedTuple):
     on_done: Callable[[], None]
 
 
-class DeadLetters:
+class DeadLetterWriter:
     """Has one task for each share partition with work. The limit on locks bounds that work."""
 
-    def __init__(self, node: Sharing) -> None:
-        self._node = node
-        self._topics = DeadLetterTopics(node)
+    def __init__(self, context: SharingContext) -> None:
+        self._context = context
+        self._topics = DeadLetterTopics(context)
         self._jobs: dict[SharePartition, list[_Job]] = {}
         self._tasks: dict[SharePartition, asyncio.Task[None]] = {}
-        self._log_throttle = LogThrottle(TOLD_AGAIN_S)
+        self._log_throttle = LogThrottle(LOG_INTERVAL_S)
 
     def add(self, source: SharePartition, runs: Sequence[Run], on_done: Callable[[], None]) -> None:
         ranges = [(range(run.first_offset, run.last_offset + 1), run.delivery_count, run.is_rejected) for run in runs]
@@ -75,23 +75,25 @@ class DeadLetters:
         try:
             while jobs := self._jobs.pop(source, None):
                 runs = [run for job in jobs for run in job.runs]
-                letters = (Letter(at, count, is_rejected) for offsets, count, is_rejected in runs for at in offsets)
+                letters = (DeadLetter(at, count, is_rejected) for offsets, count, is_rejected in runs for at in offsets)
                 await self._write(source, deque(letters))
                 for job in jobs:
                     job.on_done()
         finally:
             del self._tasks[source]
 
-    async def _write(self, source: SharePartition, letters: deque[Letter]) -> None:
+    async def _write(self, source: SharePartition, letters: deque[DeadLetter]) -> None:
         what = f"the dead letter topic of share group {source.key.group_id!r}"
-        retry, counters = RetryBackoff(log, f"writing to {what}", first_s=0.1, longest_s=5.0), self._node.counters
+        retry, counters = RetryBackoff(logger, f"writing to {what}", first_s=0.1, longest_s=5.0), self._context.counters
         while letters and source.failure is None:
             try:
                 count = await self._write_some(source, list(islice(letters, RECORDS_AT_ONCE)))
-            except Unusable as error:
+            except UnusableTopicError as error:
                 counters.dead_letters_failed += len(letters)
-                if self._log_throttle.is_due(what, self._node.clock.monotonic()):
-                    log.error("records of %s are archived without %s: %s", source.replica.topic_partition, what, error)
+                if self._log_throttle.is_due(what, self._context.clock.monotonic()):
+                    logger.error(
+                        "records of %s are archived without %s: %s", source.replica.topic_partition, what, error
+                    )
                 return
             except Exception as error:  # The records stay in flight, whatever has failed.
                 await asyncio.sleep(retry.failed(error))
@@ -102,21 +104,21 @@ class DeadLetters:
                 letters.popleft()
             await asyncio.sleep(0)
 
-    async def _write_some(self, source: SharePartition, letters: list[Letter]) -> int:
+    async def _write_some(self, source: SharePartition, letters: list[DeadLetter]) -> int:
         """Writes one batch, and returns how many of the letters it has."""
         settings, replica = source.group.settings, source.replica
         destination = await self._topics.destination(settings.dead_letter_topic, source.key.partition)
         originals: dict[int, Record | None] = {}
         if settings.copies_records:
             offsets, limit = [each.offset for each in letters], replica.settings.rules.max_decompressed_bytes
-            originals = await source.read_aside(partial(_read, replica.log, offsets, limit))
+            originals = await source.read_in_thread(partial(_read, replica.log, offsets, limit))
             letters = letters[: len(originals)]
-        builder = _batch(source, letters, originals, destination, self._node.clock.wall_ms())
+        builder = _batch(source, letters, originals, destination, self._context.clock.wall_ms())
         await self._topics.produce(destination, builder.build())
         return builder.records_count
 
 
-def headers_of(group_id: str, topic: str, partition: int, letter: Letter) -> list[Header]:
+def headers_of(group_id: str, topic: str, partition: int, letter: DeadLetter) -> list[Header]:
     values = {
         "topic": topic,
         "partition": partition,
@@ -130,7 +132,7 @@ def headers_of(group_id: str, topic: str, partition: int, letter: Letter) -> lis
 
 def _batch(
     source: SharePartition,
-    letters: Iterable[Letter],
+    letters: Iterable[DeadLetter],
     originals: dict[int, Record | None],
     destination: Destination,
     now_ms: int,

@@ -1,8 +1,8 @@
-"""How records in flight end or come back: by acknowledgements, by the end of a lock, or by the end of a session.
+"""State transitions of records in flight: acknowledgements, lock timeouts and the end of a session.
 
-This is a pure state machine, and the time is an argument. Each such step returns a `Change`. The shell writes it to the
-share coordinator, and then calls `commit` or `roll_back`. Until then no member can have its records, and the start
-offset does not pass them. Acquisitions are not written, as in Kafka: a new leader knows no locks.
+This is a pure state machine, and the time is an argument. Each transition returns a `StateChange`. The caller writes it
+to the share coordinator, and then calls `commit` or `roll_back`. Until then no member can acquire its records, and the
+start offset does not pass them. Acquisitions are not written, as in Kafka: a new leader knows no locks.
 
 Counterpart: SharePartition.acknowledge, releaseAcquiredRecords, releaseAcquisitionLockOnTimeout; KIP-932, KIP-1191,
 KIP-1222.
@@ -34,7 +34,7 @@ class AcknowledgementBatch(Protocol):
     """One type for all offsets, or one for each."""
 
 
-class Change(NamedTuple):
+class StateChange(NamedTuple):
     runs: list[Run]
     can_roll_back: bool
     """False if the change holds even though its write fails, as the end of a lock does."""
@@ -49,11 +49,11 @@ class Change(NamedTuple):
         return batches
 
 
-class InFlight:
+class InFlightRecords:
     __slots__ = ("_counters", "runs")
 
     def __init__(self, start_offset: int, stored: Iterable[StateBatch], counters: ShareCounters) -> None:
-        """`stored` is sorted. Records between its batches were handed out by an earlier leader, and never came back."""
+        """`stored` is sorted. Records between its batches were delivered by an earlier leader, and never came back."""
         self._counters = counters
         self.runs = runs = Runs(start_offset)
         for batch in stored:
@@ -74,11 +74,11 @@ class InFlight:
 
     def acknowledge(
         self, member_id: str, batches: Sequence[AcknowledgementBatch], settings: ShareSettings, now_s: float
-    ) -> Change:
+    ) -> StateChange:
         """Applies all acknowledgements, or raises ApiError and applies none. Offsets below the start are ignored."""
         runs = self.runs
-        asked = (each for batch in batches for each in _ranges(batch, runs.start_offset))
-        ranges = list(self._checked(member_id, asked, settings))
+        requested = (each for batch in batches for each in _ranges(batch, runs.start_offset))
+        ranges = list(self._validate(member_id, requested, settings))
         changed = []
         for first_offset, last_offset, kind in ranges:
             self._counters.acknowledged[kind] += last_offset - first_offset + 1
@@ -89,28 +89,28 @@ class InFlight:
                 else:
                     run.is_rejected = kind == REJECT
                     changed.append(self._begin(run, self._state_after(run, kind, settings)))
-        return Change(changed, can_roll_back=True)
+        return StateChange(changed, can_roll_back=True)
 
-    def release(self, member_id: str, settings: ShareSettings) -> Change:
+    def release(self, member_id: str, settings: ShareSettings) -> StateChange:
         """Takes back all records of a member whose session has ended."""
-        return self._take_back([run for run in self._acquired() if run.member_id == member_id], settings)
+        return self._release_runs([run for run in self._acquired() if run.member_id == member_id], settings)
 
-    def expire(self, settings: ShareSettings, now_s: float) -> Change:
+    def expire(self, settings: ShareSettings, now_s: float) -> StateChange:
         """Takes back the records whose locks have ended."""
         expired = [run for run in self._acquired() if run.lock_end_s <= now_s]
         self._counters.lock_timeouts += sum(run.size for run in expired)
-        return self._take_back(expired, settings)
+        return self._release_runs(expired, settings)
 
-    def archive(self, archiving: Sequence[Run]) -> Change:
+    def archive(self, archiving: Sequence[Run]) -> StateChange:
         """Finishes records that were on their way to the dead letter topic."""
-        return Change([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
+        return StateChange([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
 
-    def commit(self, change: Change) -> None:
+    def commit(self, change: StateChange) -> None:
         for run in change.runs:
             run.is_changing = False
         self.runs.drop_finished()
 
-    def roll_back(self, change: Change) -> None:
+    def roll_back(self, change: StateChange) -> None:
         """Gives the records back to their member, with the locks that they had."""
         assert change.can_roll_back
         for run in change.runs:
@@ -120,8 +120,8 @@ class InFlight:
     def _acquired(self) -> list[Run]:
         return [run for run in self.runs.items if run.state is ACQUIRED] if self.runs.counts[ACQUIRED] else []
 
-    def _take_back(self, acquired: Sequence[Run], settings: ShareSettings) -> Change:
-        return Change([self._begin(run, self._state_after(run, RELEASE, settings)) for run in acquired], False)
+    def _release_runs(self, acquired: Sequence[Run], settings: ShareSettings) -> StateChange:
+        return StateChange([self._begin(run, self._state_after(run, RELEASE, settings)) for run in acquired], False)
 
     def _begin(self, run: Run, state: RecordState) -> Run:
         self.runs.set_state(run, state)
@@ -139,7 +139,7 @@ class InFlight:
             self._counters.over_delivery_limit += run.size
         return ARCHIVING if settings.dead_letter_topic else ARCHIVED
 
-    def _checked(self, member_id: str, ranges: Iterable[_Range], settings: ShareSettings) -> Iterator[_Range]:
+    def _validate(self, member_id: str, ranges: Iterable[_Range], settings: ShareSettings) -> Iterator[_Range]:
         runs, previous = self.runs, -1
         for first_offset, last_offset, kind in ranges:
             if last_offset >= runs.end_offset:
@@ -150,7 +150,7 @@ class InFlight:
             previous = last_offset
             for run in runs.between(first_offset, last_offset):
                 if run.state is not ACQUIRED or run.member_id != member_id:
-                    raise ApiError(ErrorCode.INVALID_RECORD_STATE, _not_held(run, first_offset))
+                    raise ApiError(ErrorCode.INVALID_RECORD_STATE, _not_held_message(run, first_offset))
             if kind == RENEW and not settings.can_renew:
                 raise ApiError(
                     ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group."
@@ -158,7 +158,7 @@ class InFlight:
             yield first_offset, last_offset, kind
 
 
-def _not_held(run: Run, first_offset: int) -> str:
+def _not_held_message(run: Run, first_offset: int) -> str:
     state = "acquired by another member" if run.state is ACQUIRED else run.state.name.lower()
     return f"The member holds no lock on offset {max(run.first_offset, first_offset)}, which is {state}."
 

@@ -1,8 +1,7 @@
 """The share partitions and share sessions of a broker, by group.
 
-A share partition is loaded by the first fetch that names it. It goes with the leadership, with its topic, or with the
-last session of its group: the offsets of an empty group may be changed, and the next member must see that.
-Counterpart: SharePartitionManager, SharePartitionCache.
+A share partition is loaded by the first fetch that names it. It is closed when the leadership ends, when its topic is
+deleted, or with the last session of its group. Counterpart: SharePartitionManager, SharePartitionCache.
 """
 
 from __future__ import annotations
@@ -11,121 +10,75 @@ from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, TypeAlias
 
-from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.deferred import Deferred
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import ConfigResource, ResourceType
-from broker.sharing.acquiring import Taker
+from broker.sharing.acquisition import AcquireParams
+from broker.sharing.context import SharingContext
 from broker.sharing.in_flight import AcknowledgementBatch
+from broker.sharing.runs import Run
 from broker.sharing.sessions import SessionConnection, ShareSession, ShareSessions
-from broker.sharing.settings import ShareSettings, share_settings
-from broker.sharing.share_fetch import Answers, FetchLimits, PartitionData, PartitionId, ShareFetch
+from broker.sharing.share_fetch import FetchLimits, PartitionData, PartitionId, PartitionResponses, ShareFetch
+from broker.sharing.share_group import ShareGroup
 from broker.sharing.share_partition import SharePartition
-from broker.sharing.sharing import Sharing
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import SHARE_VERSION
 
 if TYPE_CHECKING:
-    from broker.sharing.dead_letters import DeadLetters
+    from broker.sharing.dead_letters import DeadLetterWriter
 
 
-class ShareGroup:
-    """The part of a share group that this broker leads."""
-
-    def __init__(self, manager: SharePartitionManager, group_id: str) -> None:
-        self.manager = manager
-        self.node = manager.node
-        self.group_id = group_id
-        self.partitions: dict[PartitionId, SharePartition] = {}
-        self.sessions_count = 0
-        self._settings = ShareSettings()
-        self._settings_from: tuple[object, object] = None, None
-
-    @property
-    def settings(self) -> ShareSettings:
-        layers, image = self.node.layers(), self.node.image()
-        if self._settings_from[0] is not layers or self._settings_from[1] is not image:
-            overrides = image.configs.of(ConfigResource(ResourceType.GROUP, self.group_id))
-            self._settings = share_settings(layers, overrides, image.features.level(SHARE_VERSION))
-            self._settings_from = layers, image
-        return self._settings
-
-    def led(self, partition_id: PartitionId) -> SharePartition | None:
-        partition = self.partitions.get(partition_id)
-        if partition is None or partition.is_led():
-            return partition
-        partition.close(ApiError(self.manager.why_not_led(partition_id)))
-        return None
-
-    def load(self, partition_id: PartitionId) -> SharePartition | None:
-        """Returns None unless this broker leads the partition."""
-        replica = self.node.replicas.find_by_id(*partition_id)
-        if replica is None or not replica.state.is_leader:
-            return None
-        partition = SharePartition(self, SharePartitionKey(self.group_id, *partition_id), replica)
-        self.partitions[partition_id] = partition
-        partition.load()
-        return partition
-
-    def retire(self, partition: SharePartition) -> None:
-        """Closes the share partition if the group has no session here, and its writes are done."""
-        if not self.sessions_count and not partition.is_busy and not partition.store_start_at_end():
-            partition.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-
-    def forget(self, partition: SharePartition) -> None:
-        del self.partitions[partition.key.topic_id, partition.key.partition]
-        self.manager.forget_if_empty(self)
+PartitionErrors: TypeAlias = dict[PartitionId, ApiError | None]
 
 
-Errors: TypeAlias = dict[PartitionId, ApiError | None]
-
-
-class Acknowledgements(Deferred[Errors]):
+class Acknowledgements(Deferred[PartitionErrors]):
     """The acknowledgements of one request. The result is `errors`, with the outcome for each partition."""
 
     __slots__ = ("_open", "errors")
 
     def __init__(self) -> None:
         super().__init__()
-        self.errors: Errors = {}
+        self.errors: PartitionErrors = {}
         self._open = 1
 
     def add(self, session: ShareSession, partition_id: PartitionId, batches: Sequence[AcknowledgementBatch]) -> None:
         self._open += 1
-        partition = session.group.led(partition_id)
+        partition = session.group.find(partition_id)
         try:
             if partition is None:
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION.message)
-            partition.acknowledge(session.member_id, batches, partial(self._written, partition_id))
+            partition.acknowledge(session.member_id, batches, partial(self._on_written, partition_id))
         except ApiError as error:
-            self._written(partition_id, error.with_traceback(None))
+            self._on_written(partition_id, error.with_traceback(None))
 
     def seal(self) -> None:
         """Says that all partitions are added."""
-        self._one_less()
+        self._count_down()
 
-    def _written(self, partition_id: PartitionId, error: ApiError | None) -> None:
+    def _on_written(self, partition_id: PartitionId, error: ApiError | None) -> None:
         self.errors[partition_id] = error
-        self._one_less()
+        self._count_down()
 
-    def _one_less(self) -> None:
+    def _count_down(self) -> None:
         self._open -= 1
         if not self._open:
             self.give(self.errors)
 
 
 class SharePartitionManager:
-    def __init__(self, node: Sharing) -> None:
-        self.node = node
+    def __init__(self, context: SharingContext) -> None:
+        self.context = context
         self.sessions = ShareSessions(self._evict)
         self._groups: dict[str, ShareGroup] = {}
         self._is_shut_down = False
 
     @cached_property
-    def dead_letters(self) -> DeadLetters:
-        from broker.sharing.dead_letters import DeadLetters  # Most groups have no such topic.
+    def dead_letters(self) -> DeadLetterWriter:
+        from broker.sharing.dead_letters import DeadLetterWriter  # Most groups have no such topic.
 
-        return DeadLetters(self.node)
+        return DeadLetterWriter(self.context)
+
+    def _write_dead_letters(self, source: SharePartition, runs: Sequence[Run], on_done: Callable[[], None]) -> None:
+        self.dead_letters.add(source, runs, on_done)
 
     def partitions(self, group_id: str | None = None) -> list[SharePartition]:
         groups = [group for group in self._groups.values() if group_id in (None, group.group_id)]
@@ -140,11 +93,13 @@ class SharePartitionManager:
         earlier = self.sessions.find(group_id, member_id)
         if earlier is not None:
             self.sessions.remove(earlier)
-        if len(self.sessions) >= self.node.layers().effective.group_share_max_share_sessions:
+        if len(self.sessions) >= self.context.layers().effective.group_share_max_share_sessions:
             return None
         group = self._groups.get(group_id)
         if group is None:
-            group = self._groups[group_id] = ShareGroup(self, group_id)
+            group = self._groups[group_id] = ShareGroup(
+                self.context, group_id, self._write_dead_letters, self.forget_if_empty
+            )
         session = ShareSession(group, member_id, connection)
         self.sessions.add(session)
         return session
@@ -160,7 +115,7 @@ class SharePartitionManager:
         self.forget_if_empty(group)
 
     def _evict(self, session: ShareSession) -> None:
-        self.node.counters.session_evictions += 1
+        self.context.counters.session_evictions += 1
         self.close_session(session)
 
     def forget_if_empty(self, group: ShareGroup) -> None:
@@ -170,17 +125,21 @@ class SharePartitionManager:
     # Fetching.
 
     def fetch(
-        self, session: ShareSession, taker: Taker, limits: FetchLimits, is_refused: Callable[[str], bool] | None
+        self,
+        session: ShareSession,
+        params: AcquireParams,
+        limits: FetchLimits,
+        is_refused: Callable[[str], bool] | None,
     ) -> ShareFetch:
         """Starts a fetch of the session's partitions. `is_refused` names the topics that the member may not read."""
         session.end_fetch()
         group, wants_records = session.group, limits.max_records > 0 and limits.max_bytes > 0
         partitions: list[SharePartition] = []
-        answers: Answers = {}
+        responses: PartitionResponses = {}
         loaded_before = len(group.partitions)
         for partition_id, entry in session.partitions.items():
             if entry.topic is None:
-                topic = self.node.image().topics.by_id.get(partition_id[0])
+                topic = self.context.image().topics.by_id.get(partition_id[0])
                 entry.topic = None if topic is None else topic.name
             if entry.topic is None:
                 code = ErrorCode.UNKNOWN_TOPIC_ID
@@ -188,34 +147,29 @@ class SharePartitionManager:
                 code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             elif not wants_records:
                 continue
-            elif not self._is_shut_down and (partition := group.led(partition_id) or group.load(partition_id)):
+            elif not self._is_shut_down and (partition := group.open(partition_id, is_new_to_session=entry.is_new)):
+                entry.is_new = False
                 partitions.append(partition)
                 continue
             else:
-                code = self.why_not_led(partition_id)
-            answers[partition_id] = PartitionData(partition_index=partition_id[1], error_code=code)
+                code = group.leadership_error(partition_id)
+            responses[partition_id] = PartitionData(partition_index=partition_id[1], error_code=code)
         if len(group.partitions) > loaded_before:
             limits = limits._replace(is_one_partition=True)
         if len(partitions) > 1:
             # Each fetch begins with another partition, so a full one does not starve the others.
             turn = (session.epoch - 1) % len(partitions)
             partitions = partitions[turn:] + partitions[:turn]
-        fetch = ShareFetch(taker, limits, partitions, answers)
+        fetch = ShareFetch(params, limits, partitions, responses)
         fetch.start()
         if not fetch.done():
-            session.wait_with(fetch)
+            session.set_waiting_fetch(fetch)
         return fetch
-
-    def why_not_led(self, partition_id: PartitionId) -> ErrorCode:
-        topic = self.node.image().topics.by_id.get(partition_id[0])
-        if topic is None:
-            return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        return self.node.replicas.why_missing(topic.name, partition_id[1])
 
     # The node.
 
     def on_metadata(self, delta: MetadataDelta) -> None:
-        if self.node.image().features.level(SHARE_VERSION) < 1:
+        if self.context.image().features.level(SHARE_VERSION) < 1:
             self._close_all()
             for session in list(self.sessions):
                 self.close_session(session)
@@ -223,7 +177,7 @@ class SharePartitionManager:
             touched = {*delta.topics_delta.changed, *delta.topics_delta.deleted_topic_ids}
             for group in list(self._groups.values()):
                 for partition_id in [each for each in group.partitions if each[0] in touched]:
-                    group.led(partition_id)
+                    group.find(partition_id)
 
     def shutdown(self) -> None:
         """Ends the fetches that wait. Locks are not given back, since the next leader does not know them anyway."""

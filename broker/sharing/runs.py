@@ -1,7 +1,7 @@
 """The records in flight of one share partition, as runs of offsets that are in the same state.
 
 The runs cover `start_offset` to `end_offset` without a hole. All records below are finished, and none from
-`end_offset` on was ever handed out. A run is cut only where a member treats its records differently, so the work
+`end_offset` on was ever delivered. A run is cut only where a member treats its records differently, so the work
 depends on the number of runs and not on the number of records. A fetch looks at the available runs alone, because
 thousands of finished ones gather behind one slow record. Counterpart: InFlightBatch, InFlightState, RecordState.
 """

@@ -8,13 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from broker.sharing.share_fetch import PartitionId, ShareFetch
+from broker.sharing.share_group import ShareGroup
 from protocol.errors import ApiError, ErrorCode
-
-if TYPE_CHECKING:
-    from broker.sharing.manager import ShareGroup
 
 INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1
@@ -31,13 +29,15 @@ class SessionConnection(Protocol):
 
 
 class SessionPartition:
-    __slots__ = ("must_tell", "topic")
+    __slots__ = ("is_new", "must_report", "topic")
 
     def __init__(self) -> None:
         self.topic: str | None = None
         """The name, once this broker has heard of the topic. It stays when the topic is deleted."""
-        self.must_tell = True
-        """The next answer names the partition even without records, because it is new or had an error."""
+        self.is_new = True
+        """The session has not fetched records of this partition yet."""
+        self.must_report = True
+        """The next response names the partition even without records, because it is new or had an error."""
 
 
 class ShareSession:
@@ -65,15 +65,15 @@ class ShareSession:
     def end_fetch(self) -> None:
         fetch, self.fetch = self.fetch, None
         if fetch is not None:
-            fetch.give_up()
+            fetch.abort()
 
-    def wait_with(self, fetch: ShareFetch) -> None:
+    def set_waiting_fetch(self, fetch: ShareFetch) -> None:
         self.fetch = fetch
         fetch.add_done_callback(self._forget)
 
     def _forget(self, fetch: ShareFetch) -> None:
         if self.fetch is fetch:
-            self.fetch = None  # Its answer keeps files open.
+            self.fetch = None  # Its response keeps files open.
 
 
 class ShareSessions:
@@ -95,7 +95,7 @@ class ShareSessions:
         connection = session.connection
         self._sessions[session.group.group_id, session.member_id] = session
         self._of_connection.setdefault(connection, {})[session] = None
-        connection.on_lost = partial(self._lost, connection)
+        connection.on_lost = partial(self._on_lost, connection)
         session.group.sessions_count += 1
 
     def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
@@ -120,7 +120,7 @@ class ShareSessions:
         session.end_fetch()
         return True
 
-    def _lost(self, connection: SessionConnection) -> None:
+    def _on_lost(self, connection: SessionConnection) -> None:
         connection.on_lost = None
         for session in self._of_connection.pop(connection):
             self._on_connection_lost(session)

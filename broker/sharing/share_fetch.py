@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
 from broker.environment.deferred import Deferred
-from broker.sharing.acquiring import Taker
+from broker.sharing.acquisition import AcquireParams
 from broker.sharing.runs import Run
 from broker.sharing.settings import ShareSettings
 from broker.sharing.share_partition import SharePartition
@@ -21,7 +21,7 @@ from protocol.messages.share_fetch import ShareFetchResponse
 
 PartitionId: TypeAlias = tuple[Uuid, int]
 PartitionData = ShareFetchResponse.PartitionData
-Answers: TypeAlias = dict[PartitionId, PartitionData]
+PartitionResponses: TypeAlias = dict[PartitionId, PartitionData]
 
 
 class FetchLimits(NamedTuple):
@@ -34,17 +34,23 @@ class FetchLimits(NamedTuple):
 
 
 class ShareFetch(Deferred[None]):
-    """Once it is done, `answers` has the partitions with records or errors."""
+    """Once it is done, `responses` has the partitions with records or errors."""
 
-    __slots__ = ("_limits", "_taker", "_timer", "answers", "partitions", "size")
+    __slots__ = ("_limits", "_params", "_timer", "partitions", "responses", "size")
 
-    def __init__(self, taker: Taker, limits: FetchLimits, partitions: list[SharePartition], answers: Answers) -> None:
+    def __init__(
+        self,
+        params: AcquireParams,
+        limits: FetchLimits,
+        partitions: list[SharePartition],
+        responses: PartitionResponses,
+    ) -> None:
         super().__init__()
-        self._taker = taker
+        self._params = params
         self._limits = limits
         self._timer: asyncio.TimerHandle | None = None
         self.partitions = partitions
-        self.answers = answers
+        self.responses = responses
         self.size = 0
 
     def start(self) -> None:
@@ -52,11 +58,11 @@ class ShareFetch(Deferred[None]):
         if not self.partitions or self._attempt(is_last=limits.max_wait_ms <= 0):
             self.give(None)
             return
-        self._timer = asyncio.get_running_loop().call_later(limits.max_wait_ms / 1000, self.look, True)
+        self._timer = asyncio.get_running_loop().call_later(limits.max_wait_ms / 1000, self.try_complete, True)
         for partition in self.partitions:
             partition.waiters[self] = None
 
-    def look(self, is_last: bool = False) -> None:
+    def try_complete(self, is_last: bool = False) -> None:
         if self._timer is None:
             return
         try:
@@ -69,8 +75,8 @@ class ShareFetch(Deferred[None]):
             self._stop_waiting()
             self.give(None)
 
-    def give_up(self) -> None:
-        """Acquires nothing from now on. The answer leaves after the request that the caller is working on."""
+    def abort(self) -> None:
+        """Acquires nothing from now on. The response leaves after the request that the caller is working on."""
         self._stop_waiting()
         asyncio.get_running_loop().call_soon(self.give, None)
 
@@ -96,40 +102,42 @@ class ShareFetch(Deferred[None]):
             if each.failure is not None:
                 self._fail(each, each.failure)
                 has_moved |= each.failure.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-        return is_last or self.size > 0 or has_moved or all(_id_of(each) in self.answers for each in self.partitions)
+        return is_last or self.size > 0 or has_moved or all(_id_of(each) in self.responses for each in self.partitions)
 
     def _has_min_bytes(self, partitions: Sequence[SharePartition], settings: ShareSettings) -> bool:
         min_bytes = self._limits.min_bytes
         return min_bytes <= 1 or sum(each.available_bytes(min_bytes, settings) for each in partitions) >= min_bytes
 
     def _acquire(self, partitions: Sequence[SharePartition], settings: ShareSettings) -> None:
-        left, room = self._limits.max_records, self._limits.max_bytes
+        left, capacity = self._limits.max_records, self._limits.max_bytes
         for partition in partitions:
             try:
-                delivery = partition.acquire(self._taker, left, room, settings, min_one_batch=not self.size)
+                delivery = partition.acquire(self._params, left, capacity, settings, min_one_batch=not self.size)
             except ApiError as error:
                 self._fail(partition, error)
                 continue
             if delivery is None:
                 continue
-            self.answers[_id_of(partition)] = PartitionData(
+            self.responses[_id_of(partition)] = PartitionData(
                 partition_index=partition.key.partition,
                 records=delivery.records,
                 acquired_records=_acquired_records(delivery.runs),
             )
             count = sum([run.size for run in delivery.runs])
-            partition.group.node.counters.acquired += count
+            partition.group.context.counters.acquired += count
             partition.replica.stats.bytes_out += delivery.size
             self.size += delivery.size
-            left, room = left - count, room - delivery.size
-            if left <= 0 or room <= 0 or self._limits.is_one_partition:
+            left, capacity = left - count, capacity - delivery.size
+            if left <= 0 or capacity <= 0 or self._limits.is_one_partition:
                 return
             # A range keeps its file open until the client has taken it.
             if partition.replica.log.are_files_scarce:
                 return
 
     def _fail(self, partition: SharePartition, error: ApiError) -> None:
-        self.answers[_id_of(partition)] = PartitionData(partition_index=partition.key.partition, error_code=error.code)
+        self.responses[_id_of(partition)] = PartitionData(
+            partition_index=partition.key.partition, error_code=error.code
+        )
 
 
 def _id_of(partition: SharePartition) -> PartitionId:
@@ -137,16 +145,16 @@ def _id_of(partition: SharePartition) -> PartitionId:
 
 
 def _acquired_records(runs: Sequence[Run]) -> list[ShareFetchResponse.AcquiredRecords]:
-    """Neighbours of one batch with one delivery count are told as one range."""
-    told: list[ShareFetchResponse.AcquiredRecords] = []
+    """Neighbours of one batch with one delivery count are reported as one range."""
+    ranges: list[ShareFetchResponse.AcquiredRecords] = []
     for run in runs:
-        is_neighbour = told and run.first_offset > run.batch.start and told[-1].last_offset + 1 == run.first_offset
-        if is_neighbour and told[-1].delivery_count == run.delivery_count:
-            told[-1].last_offset = run.last_offset
+        is_neighbour = ranges and run.first_offset > run.batch.start and ranges[-1].last_offset + 1 == run.first_offset
+        if is_neighbour and ranges[-1].delivery_count == run.delivery_count:
+            ranges[-1].last_offset = run.last_offset
         else:
-            told.append(
+            ranges.append(
                 ShareFetchResponse.AcquiredRecords(
                     first_offset=run.first_offset, last_offset=run.last_offset, delivery_count=run.delivery_count
                 )
             )
-    return told
+    return ranges

@@ -11,36 +11,45 @@ from __future__ import annotations
 import asyncio
 import logging
 from bisect import bisect_left
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
-from broker.coordinator.share_state.values import SharePartitionKey, StateResult
+from broker.coordinator.share_state.values import (
+    NO_COUNT,
+    NO_START_OFFSET,
+    Call,
+    Read,
+    ReadSummary,
+    SharePartitionKey,
+    StateResult,
+)
 from broker.replication.leader.fetch_reader import records_at
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS
-from broker.sharing import acquiring
-from broker.sharing.acquiring import Taker
-from broker.sharing.in_flight import AcknowledgementBatch, Change, InFlight
-from broker.sharing.reading import Found, Search, find_batches, readable_end
+from broker.sharing import acquisition
+from broker.sharing.acquisition import AcquireParams
+from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, readable_end
+from broker.sharing.context import SharingContext
+from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange
 from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
 from broker.sharing.settings import ShareSettings
+from broker.sharing.state_recovery import recover_state
 from broker.sharing.views import PartitionView, RunView
 from config.definition import offset_reset_duration_ms
 from protocol.errors import ApiError, ErrorCode, StorageError
 
-if TYPE_CHECKING:
-    from broker.sharing.manager import ShareGroup
-
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 SEARCHES_AT_ONCE: Final = 4
-"""How often one turn of the loop looks further, after finding only gaps and aborted records."""
+"""How often one loop iteration looks further, after finding only gaps and aborted records."""
+VERIFY_INTERVAL_S: Final = 5.0
+"""A share partition that members fetch from without writing checks this often whether its state was replaced."""
 _TICK_S: Final = 0.001
 """A timer may come that much early, and would then find no lock that has ended."""
 _LAST: Final = attrgetter("last_offset")
-_TOLD_AS: Final = {
+_MEMBER_ERRORS: Final = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_NOT_AVAILABLE: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -55,10 +64,25 @@ _FENCING: Final = frozenset(
 )
 
 OnWritten = Callable[[ApiError | None], None]
+WriteDeadLetters = Callable[["SharePartition", Sequence[Run], Callable[[], None]], None]
+
+
+class PartitionOwner(Protocol):
+    """The group that has a share partition."""
+
+    context: SharingContext
+    write_dead_letters: WriteDeadLetters
+
+    @property
+    def settings(self) -> ShareSettings: ...
+
+    def retire(self, partition: SharePartition) -> None: ...
+
+    def forget(self, partition: SharePartition) -> None: ...
 
 
 class Waiter(Protocol):
-    def look(self) -> None: ...
+    def try_complete(self) -> None: ...
 
 
 class Delivery(NamedTuple):
@@ -69,7 +93,7 @@ class Delivery(NamedTuple):
 
 
 class SharePartition:
-    def __init__(self, group: ShareGroup, key: SharePartitionKey, replica: Replica) -> None:
+    def __init__(self, group: PartitionOwner, key: SharePartitionKey, replica: Replica) -> None:
         self.group = group
         self.key = key
         self.replica = replica
@@ -78,33 +102,55 @@ class SharePartition:
         """The reason why it is closed."""
         self._is_start_stored = False
         self._has_tried_at_end = False
-        self._node = group.node
+        self._context = group.context
         self._loop = asyncio.get_running_loop()
         self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
         self._state_epoch = 0
-        self._records: InFlight | None = None
+        self._stored_progress = NO_START_OFFSET, NO_COUNT
+        """The start offset and the count of complete deliveries that the share coordinator has confirmed."""
+        self._verify_due_s = 0.0
+        self._is_verifying = self._is_paused = False
+        self._records: InFlightRecords | None = None
         self._jobs = 0
-        """How many writes are under way, to the share coordinator or to the dead letter topic."""
+        """How many calls are under way, to the share coordinator or to the dead letter topic."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
         self._is_wake_scheduled = False
         self._is_reading_disk = False
-        self._from_disk: tuple[Search, asyncio.Future[Found]] | None = None
+        self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
 
-    # Its life.
+    # Loading and closing.
 
     def load(self) -> None:
         self.replica.listeners[self.wake] = None
-        _when_done(self._node.persister.read(self.key, self._leader_epoch), self._on_read)
+        self._jobs += 1
+        steps = recover_state(self.key.group_id, self.replica.log, self._leader_epoch)
+        self._call_for_load(steps, next(steps))
+
+    def _call_for_load(self, steps: Generator[Call, StateResult, StateResult], call: Call) -> None:
+        def on_result(result: StateResult) -> None:
+            if self.failure is not None:
+                return
+            try:
+                next_call = steps.send(result)
+            except StopIteration as end:
+                stored = end.value
+            else:
+                self._call_for_load(steps, next_call)
+                return
+            self._jobs -= 1
+            self._on_read(stored)
+            self.group.retire(self)
+
+        _when_done(self._context.persister.call(self.key, call), on_result)
 
     def _on_read(self, stored: StateResult) -> None:
-        if self.failure is not None:
-            return
         if stored.error != ErrorCode.NONE:
-            self.close(_told(stored))
+            self.close(_error_for_member(stored))
             return
         self._state_epoch = stored.state_epoch
         self._is_start_stored = stored.start_offset >= 0
+        self._confirm_progress(stored.start_offset, NO_COUNT)
         strategy, replica_log = self.group.settings.auto_offset_reset, self.replica.log
         if self._is_start_stored:
             self._begin(stored.start_offset, stored)
@@ -113,9 +159,11 @@ class SharePartition:
         elif strategy == "earliest":
             self._begin(replica_log.local_start_offset, stored)
         else:
-            since_ms = max(0, self._node.clock.wall_ms() - offset_reset_duration_ms(strategy))
+            since_ms = max(0, self._context.clock.wall_ms() - offset_reset_duration_ms(strategy))
             limit = self.replica.settings.rules.max_decompressed_bytes
-            search = self.read_aside(partial(replica_log.offset_for_timestamp, since_ms, max_decompressed_bytes=limit))
+            search = self.read_in_thread(
+                partial(replica_log.offset_for_timestamp, since_ms, max_decompressed_bytes=limit)
+            )
             search.add_done_callback(partial(self._on_time_found, stored, replica_log.high_watermark))
 
     def _on_time_found(self, stored: StateResult, end_offset: int, search: asyncio.Future[Any]) -> None:
@@ -126,15 +174,15 @@ class SharePartition:
             found = search.result()
             self._begin(end_offset if found is None else min(found.offset, end_offset), stored)
         else:
-            self.close(self._read_failed(error))
+            self.close(self._handle_read_error(error))
 
     def _begin(self, start_offset: int, stored: StateResult) -> None:
-        self._records = records = InFlight(start_offset, stored.batches, self._node.counters)
+        self._records = records = InFlightRecords(start_offset, stored.batches, self._context.counters)
         archiving = [run for run in records.runs.items if run.state is ARCHIVING]
         for run in archiving:
             # The cause is not stored. Kafka guesses it the same way.
             run.is_rejected = run.delivery_count < self.group.settings.delivery_count_limit
-        self._set_aside(archiving)
+        self._write_dead_letters(archiving)
         self.wake()
 
     @property
@@ -145,12 +193,47 @@ class SharePartition:
     def is_busy(self) -> bool:
         return self._jobs > 0
 
-    def is_led(self) -> bool:
+    def is_still_leader(self) -> bool:
         """Whether this broker has led the partition without a break. Two epochs at once may hide another leader."""
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
             self._seen_epoch += 1
-        return self.replica.leads_in(self._seen_epoch)
+            # The next load must not take the records of this epoch for replacements; see `state_recovery.py`.
+            _when_done(self._context.persister.call(self.key, Read(self._seen_epoch)), self._close_on_error)
+        return self.failure is None and self.replica.leads_in(self._seen_epoch)
+
+    def _close_on_error(self, result: StateResult) -> None:
+        if result.error != ErrorCode.NONE:
+            self.close(_error_for_member(result))
+
+    def verify_state(self, *, is_urgent: bool) -> None:
+        """Closes the share partition if a seek, or the deletion of the group, has replaced its stored state.
+
+        The coordinator does not tell the leader, and the open connection of a dead member keeps the share partition
+        loaded. With `is_urgent`, nothing is delivered until the coordinator has responded."""
+        if self._records is None or not (is_urgent or self._context.clock.monotonic() >= self._verify_due_s):
+            return
+        self._is_paused |= is_urgent
+        if not self._is_verifying:
+            self._is_verifying = True
+            summary = self._context.persister.call(self.key, ReadSummary())
+            _when_done(summary, partial(self._on_summary, self._records.runs, self._stored_progress))
+
+    def _on_summary(self, runs: Runs, confirmed: tuple[int, int], summary: StateResult) -> None:
+        self._is_verifying = self._is_paused = False
+        self._confirm_progress(*confirmed)
+        # Two seeks in a row, and a group that is deleted and created again, can have the same state epoch.
+        has_moved = (
+            summary.start_offset,
+            summary.delivery_complete_count,
+        ) < confirmed or summary.start_offset > runs.start_offset
+        if summary.error == ErrorCode.NONE and (summary.state_epoch != self._state_epoch or has_moved):
+            self.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+        self.wake()
+
+    def _confirm_progress(self, start_offset: int, complete_count: int) -> None:
+        self._stored_progress = max(self._stored_progress, (start_offset, complete_count))
+        self._verify_due_s = self._context.clock.monotonic() + VERIFY_INTERVAL_S
 
     def close(self, reason: ApiError) -> None:
         if self.failure is not None:
@@ -174,20 +257,20 @@ class SharePartition:
 
     def _store_start(self) -> None:
         self._is_start_stored = True
-        self._write(Change([], can_roll_back=False))
+        self._write(StateChange([], can_roll_back=False))
 
     # Fetching.
 
     def next_offset(self, settings: ShareSettings) -> int | None:
         """Returns the offset from which a fetch would get records now, or None."""
-        if self._records is None or self._is_reading_disk:
+        if self._records is None or self._is_reading_disk or self._is_paused:
             return None
         runs, replica_log = self._records.runs, self.replica.log
-        offset = acquiring.next_offset(runs, settings)
+        offset = acquisition.next_offset(runs, settings)
         if offset is not None and offset < replica_log.log_start_offset:
             runs.drop_below(replica_log.log_start_offset)
             runs.drop_finished()
-            offset = acquiring.next_offset(runs, settings)
+            offset = acquisition.next_offset(runs, settings)
         return offset if offset is not None and offset < readable_end(replica_log, settings.is_read_committed) else None
 
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
@@ -204,30 +287,32 @@ class SharePartition:
         return found.size if found.size and is_in_last_segment else max_bytes
 
     def acquire(
-        self, taker: Taker, max_records: int, max_bytes: int, settings: ShareSettings, *, min_one_batch: bool
+        self, params: AcquireParams, max_records: int, max_bytes: int, settings: ShareSettings, *, min_one_batch: bool
     ) -> Delivery | None:
         """Locks records for a member. Raises ApiError if the log cannot be read."""
         for _ in range(SEARCHES_AT_ONCE):
             if self._records is None or self.next_offset(settings) is None:
                 return None
-            runs, clock = self._records.runs, self._node.clock
-            asked = acquiring.wanted(runs, max_records, settings)
-            found = self._find(Search(asked.first_offset, asked.last_offset, max_bytes, settings.is_read_committed))
+            runs, clock = self._records.runs, self._context.clock
+            requested = acquisition.next_range(runs, max_records, settings)
+            found = self._find(
+                BatchQuery(requested.first_offset, requested.last_offset, max_bytes, settings.is_read_committed)
+            )
             if found is None or (found.batches and found.batches[0].size > max_bytes and not min_one_batch):
                 return None
             if not found.batches:
-                if found.first_offset <= asked.first_offset:
+                if found.first_offset <= requested.first_offset:
                     return None
-                acquiring.skip(runs, asked.first_offset, found.first_offset - 1)
+                acquisition.skip(runs, requested.first_offset, found.first_offset - 1)
                 continue
             now_s, now_ms = clock.monotonic(), clock.wall_ms()
-            taken = acquiring.acquire(runs, taker, asked, found.batches, found.aborted, settings, now_s, now_ms)
+            taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
             if taken:
                 return self._delivery(taken, found)
         self.wake()
         return None
 
-    def _find(self, search: Search) -> Found | None:
+    def _find(self, search: BatchQuery) -> FoundBatches | None:
         """Returns None if the disk has to be waited for. The fetches that wait then look again afterwards."""
         replica_log = self.replica.log
         end_offset = readable_end(replica_log, search.is_read_committed)
@@ -238,34 +323,34 @@ class SharePartition:
             return find_batches(replica_log, search, end_offset, False)
         except BlockingIOError:
             self._is_reading_disk = True
-            reading = self.read_aside(partial(find_batches, replica_log, search, end_offset, True))
+            reading = self.read_in_thread(partial(find_batches, replica_log, search, end_offset, True))
             reading.add_done_callback(partial(self._on_disk_read, search))
             return None
         except (ApiError, StorageError) as error:
             if isinstance(error, ApiError) and error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
                 return None  # Retention is moving the log's start on another thread.
-            raise self._read_failed(error) from None
+            raise self._handle_read_error(error) from None
 
-    def _on_disk_read(self, search: Search, reading: asyncio.Future[Found]) -> None:
+    def _on_disk_read(self, search: BatchQuery, reading: asyncio.Future[FoundBatches]) -> None:
         self._is_reading_disk = False
         if not reading.cancelled():
             reading.exception()  # Else asyncio would log an error that no fetch comes for.
             self._from_disk = search, reading
             self.wake()
 
-    def read_aside(self, read: Callable[[], Any]) -> asyncio.Future[Any]:
-        return self._node.executor.lane(f"{self.replica.log.log_dir}:read", READ_THREADS).run(read)
+    def read_in_thread(self, read: Callable[[], Any]) -> asyncio.Future[Any]:
+        return self._context.executor.lane(f"{self.replica.log.log_dir}:read", READ_THREADS).run(read)
 
-    def _read_failed(self, error: BaseException) -> ApiError:
+    def _handle_read_error(self, error: BaseException) -> ApiError:
         if isinstance(error, StorageError):
             self.replica.storage_failed(error)
             return ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
         if isinstance(error, ApiError):
             return error
-        log.error("%s could not be read for a share group", self.replica.topic_partition, exc_info=error)
+        logger.error("%s could not be read for a share group", self.replica.topic_partition, exc_info=error)
         return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
-    def _delivery(self, taken: list[Run], found: Found) -> Delivery:
+    def _delivery(self, taken: list[Run], found: FoundBatches) -> Delivery:
         self._watch_lock(taken[0].lock_end_s)
         if not self._is_start_stored:
             # Else the next leader would choose a start again, and `latest` would skip these records.
@@ -278,7 +363,7 @@ class SharePartition:
         try:
             return Delivery(taken, records_at(self.replica.log, found.file, first.position, size), size)
         except StorageError as error:
-            raise self._read_failed(error) from None
+            raise self._handle_read_error(error) from None
 
     def wake(self, *_: object) -> None:
         """Has the fetches that wait look again, after the present callback of the loop."""
@@ -292,15 +377,15 @@ class SharePartition:
         for waiter in list(self.waiters):
             if self.failure is None and self.next_offset(settings) is None:
                 break
-            waiter.look()
+            waiter.try_complete()
 
     # Acknowledging.
 
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], on_written: OnWritten) -> None:
         """Raises ApiError, or calls `on_written` now or later."""
         if self._records is None:
-            raise ApiError(ErrorCode.INVALID_RECORD_STATE, "This leader has handed out no records yet.")
-        settings, now_s = self.group.settings, self._node.clock.monotonic()
+            raise ApiError(ErrorCode.INVALID_RECORD_STATE, "This leader has delivered no records yet.")
+        settings, now_s = self.group.settings, self._context.clock.monotonic()
         change = self._records.acknowledge(member_id, batches, settings, now_s)
         self._watch_lock(now_s + settings.lock_duration_ms / 1000)  # A renewed lock may be shorter than the old one.
         if change.runs:
@@ -318,33 +403,38 @@ class SharePartition:
         if self._timer is not None:
             self._timer.cancel()
         self._timer_due_s = end_s
-        self._timer = self._loop.call_later(max(0.0, end_s - self._node.clock.monotonic()) + _TICK_S, self._expire)
+        self._timer = self._loop.call_later(max(0.0, end_s - self._context.clock.monotonic()) + _TICK_S, self._expire)
 
     def _expire(self) -> None:
         assert self._records is not None
         self._timer = None
-        change = self._records.expire(self.group.settings, self._node.clock.monotonic())
+        change = self._records.expire(self.group.settings, self._context.clock.monotonic())
         self._watch_lock(self._records.next_lock_end_s)
         if change.runs:
             self._write(change)
 
-    def _write(self, change: Change, on_written: OnWritten | None = None) -> None:
+    def _write(self, change: StateChange, on_written: OnWritten | None = None) -> None:
         records = self._records
         assert records is not None
         self._jobs += 1
-        written = self._node.persister.write(
-            self.key,
-            self._state_epoch,
-            self._leader_epoch,
-            records.runs.start_offset,
-            records.delivery_complete_count,
-            change.state_batches(),
-        )
-        _when_done(written, partial(self._on_write, records, change, on_written))
+        self.is_still_leader()  # A timer may come before the metadata publisher that notices a new epoch.
+        progress = records.runs.start_offset, records.delivery_complete_count
+        batches = change.state_batches()
+        written = self._context.persister.write(self.key, self._state_epoch, self._seen_epoch, *progress, batches)
+        _when_done(written, partial(self._on_write, records, change, progress, on_written))
 
-    def _on_write(self, records: InFlight, change: Change, on_written: OnWritten | None, result: StateResult) -> None:
+    def _on_write(
+        self,
+        records: InFlightRecords,
+        change: StateChange,
+        progress: tuple[int, int],
+        on_written: OnWritten | None,
+        result: StateResult,
+    ) -> None:
         self._jobs -= 1
-        error = None if result.error == ErrorCode.NONE else _told(result)
+        error = None if result.error == ErrorCode.NONE else _error_for_member(result)
+        if error is None:
+            self._confirm_progress(*progress)
         if error is not None and error.code in _FENCING:
             self.close(error)
         elif error is not None and change.can_roll_back:
@@ -355,13 +445,13 @@ class SharePartition:
                 self._is_start_stored = False  # The next delivery tries again.
             records.commit(change)
             if records.runs.counts[ARCHIVING]:
-                self._set_aside([run for run in change.runs if run.state is ARCHIVING])
+                self._write_dead_letters([run for run in change.runs if run.state is ARCHIVING])
             self.wake()
         if on_written is not None:
             on_written(error)
         self.group.retire(self)
 
-    def _set_aside(self, archiving: list[Run]) -> None:
+    def _write_dead_letters(self, archiving: list[Run]) -> None:
         def written() -> None:
             self._jobs -= 1
             if self._records is not None and self.failure is None:
@@ -369,13 +459,13 @@ class SharePartition:
 
         if archiving:
             self._jobs += 1
-            self.group.manager.dead_letters.add(self, archiving, written)
+            self.group.write_dead_letters(self, archiving, written)
 
     def view(self) -> PartitionView | None:
         if self._records is None:
             return None
         runs, (topic, partition) = self._records.runs, self.replica.topic_partition
-        shown, locks = _run_views(runs, self._node.clock.monotonic()), self.group.settings.max_record_locks
+        shown, locks = _run_views(runs, self._context.clock.monotonic()), self.group.settings.max_record_locks
         return PartitionView(self.key.group_id, topic, partition, runs.start_offset, runs.end_offset, locks, shown)
 
 
@@ -393,12 +483,12 @@ def _run_views(runs: Runs, now_s: float) -> list[RunView]:
     return views
 
 
-def _told(result: StateResult) -> ApiError:
-    return ApiError(_TOLD_AS.get(result.error, ErrorCode.UNKNOWN_SERVER_ERROR), result.message)
+def _error_for_member(result: StateResult) -> ApiError:
+    return ApiError(_MEMBER_ERRORS.get(result.error, ErrorCode.UNKNOWN_SERVER_ERROR), result.message)
 
 
 def _when_done(future: asyncio.Future[StateResult], then: Callable[[StateResult], None]) -> None:
-    """A coordinator on this node often answers at once, and the request then needs no further turn of the loop."""
+    """A coordinator on this node often responds at once, and the request then needs no further loop iteration."""
     if future.done():
         then(future.result())
     else:

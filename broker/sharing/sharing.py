@@ -2,47 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from broker.sharing.views import PartitionView, ShareCounters
+from broker.sharing.context import SharingContext
+from broker.sharing.views import PartitionView
 
 if TYPE_CHECKING:
-    from broker.cluster.channel import ForwardingChannel
-    from broker.coordinator.share_state.values import Persister
-    from broker.environment.environment import Clock, Executor
     from broker.metadata.delta import MetadataDelta
     from broker.metadata.image import MetadataImage
     from broker.metadata.publishers import LoaderManifest
-    from broker.metadata.registrations import Endpoint
-    from broker.network.peer import Peer
-    from broker.replication.replica_manager import ReplicaManager
     from broker.sharing.manager import SharePartitionManager
-    from config.dynamic import ConfigLayers
 
 
-@dataclass(slots=True, kw_only=True)
-class Sharing:
-    replicas: ReplicaManager
-    persister: Persister
-    clock: Clock
-    executor: Executor
-    layers: Callable[[], ConfigLayers]
-    image: Callable[[], MetadataImage]
-    controller: ForwardingChannel
-    endpoint_of: Callable[[int], Endpoint | None]
-    connect: Callable[[Endpoint], Peer]
-    """These three create dead letter topics and reach their leaders."""
-    counters: ShareCounters = field(default_factory=ShareCounters)
-    _manager: SharePartitionManager | None = None
+class SharingService:
+    def __init__(self, context: SharingContext) -> None:
+        self.context = context
+        self.counters = context.counters
+        self._manager: SharePartitionManager | None = None
 
     @property
     def manager(self) -> SharePartitionManager:
         if self._manager is None:
             from broker.sharing.manager import SharePartitionManager
 
-            self._manager = SharePartitionManager(self)
+            self._manager = SharePartitionManager(self.context)
         return self._manager
 
     @property

@@ -259,7 +259,11 @@ class History:
     def commit(self, api: str, member: Member) -> ErrorCode:
         partition, offset = min(member.owned, default=0), next(self.numbers)
         topics = [{"name": self.topic, "partitions": [{"partition_index": partition, "committed_offset": offset}]}]
-        values = {"group_id": self.group_id, "member_id": member.id, "group_instance_id": member.instance_id}
+        values: dict[str, Any] = {
+            "group_id": self.group_id,
+            "member_id": member.id,
+            "group_instance_id": member.instance_id,
+        }
         values |= {"generation_id_or_member_epoch": member.epoch, "topics": topics}
         if api == "OffsetCommit":
             response = self.client.quietly(api, 9, **values)

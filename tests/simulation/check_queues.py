@@ -12,8 +12,9 @@ from unittest.mock import patch
 
 from broker.coordinator.share_state.values import StateResult
 from broker.metadata.image import ConfigResource, ResourceType
-from broker.sharing.acquiring import Taker
-from broker.sharing.in_flight import Change
+from broker.sharing.acquisition import AcquireParams
+from broker.sharing.context import SharingContext
+from broker.sharing.in_flight import StateChange
 from broker.sharing.manager import SharePartitionManager
 from broker.sharing.runs import AVAILABLE, Run
 from broker.sharing.sessions import ShareSession
@@ -38,24 +39,28 @@ class QueueCheck(Check):
         acquire, on_write = SharePartition.acquire, SharePartition._on_write
         close_session = SharePartitionManager.close_session
 
-        def acquiring(partition: SharePartition, taker: Taker, *arguments: Any, **options: Any) -> Delivery | None:
-            delivery = acquire(partition, taker, *arguments, **options)
+        def acquiring(
+            partition: SharePartition, params: AcquireParams, *arguments: Any, **options: Any
+        ) -> Delivery | None:
+            delivery = acquire(partition, params, *arguments, **options)
             if delivery is not None:
                 offsets = _offsets(delivery.runs)
-                broker_id, epoch = _broker_id(partition.group.manager), partition._leader_epoch
-                history.handed_out(taker.member_id, broker_id, epoch, partition.key.partition, offsets, loop.now)
+                broker_id, epoch = _broker_id(partition.group.context), partition._leader_epoch
+                history.handed_out(params.member_id, broker_id, epoch, partition.key.partition, offsets, loop.now)
             return delivery
 
-        def written(partition: SharePartition, records: Any, change: Change, then: Any, result: StateResult) -> None:
+        def written(
+            partition: SharePartition, records: Any, change: StateChange, progress: Any, then: Any, result: StateResult
+        ) -> None:
             if result.error == ErrorCode.NONE:
                 ended = _offsets(run for run in change.runs if run.state is not AVAILABLE)
                 history.end_stored(partition._leader_epoch, partition.key.partition, ended)
             elif result.error == ErrorCode.FENCED_LEADER_EPOCH:
                 self.world.counts["fenced writes"] += 1
-            on_write(partition, records, change, then, result)
+            on_write(partition, records, change, progress, then, result)
 
         def closing(manager: SharePartitionManager, session: ShareSession) -> None:
-            history.session_ended(session.member_id, _broker_id(manager))
+            history.session_ended(session.member_id, _broker_id(manager.context))
             close_session(manager, session)
 
         with (
@@ -90,5 +95,5 @@ def _offsets(runs: Iterable[Run]) -> list[int]:
     return [offset for run in runs for offset in range(run.first_offset, run.last_offset + 1)]
 
 
-def _broker_id(manager: SharePartitionManager) -> int:
-    return manager.node.layers().effective.node_id
+def _broker_id(context: SharingContext) -> int:
+    return context.layers().effective.node_id

@@ -11,8 +11,8 @@ from broker.coordinator.share_state.log_pruner import LogPruner
 from broker.coordinator.share_state.share_shard import ShareShard
 from broker.coordinator.share_state.stored_state import StoredStates
 from broker.coordinator.share_state.values import StateBatch, Write
-from broker.sharing.dead_letters import DeadLetters
-from broker.sharing.in_flight import InFlight
+from broker.sharing.dead_letters import DeadLetterWriter
+from broker.sharing.in_flight import InFlightRecords
 from broker.sharing.runs import ARCHIVED
 from tests.simulation.planting import Bug
 
@@ -26,27 +26,27 @@ DEATHS: Final = ("kill_coordinator", "kill_leader", "kill")
 
 
 def _locks_end_together() -> AbstractContextManager[Any]:
-    right = InFlight.expire
-    return patch.object(InFlight, "expire", lambda records, settings, now_s: right(records, settings, math.inf))
+    right = InFlightRecords.expire
+    return patch.object(InFlightRecords, "expire", lambda records, settings, now_s: right(records, settings, math.inf))
 
 
 def _holes_count_as_done() -> AbstractContextManager[Any]:
-    right = InFlight.__init__
+    right = InFlightRecords.__init__
 
-    def wrong(records: InFlight, start_offset: int, stored: list[StateBatch], counters: Any) -> None:
+    def wrong(records: InFlightRecords, start_offset: int, stored: list[StateBatch], counters: Any) -> None:
         end = [StateBatch(start_offset, stored[-1].last_offset, ARCHIVED, 1)] if stored else []
         right(records, start_offset, end, counters)
 
-    return patch.object(InFlight, "__init__", wrong)
+    return patch.object(InFlightRecords, "__init__", wrong)
 
 
 def _dead_letters_dropped() -> AbstractContextManager[Any]:
-    right = DeadLetters._write_some
+    right = DeadLetterWriter._write_some
 
-    async def wrong(writer: DeadLetters, source: Any, letters: list[Any]) -> int:
+    async def wrong(writer: DeadLetterWriter, source: Any, letters: list[Any]) -> int:
         return await right(writer, source, letters) if letters[0].is_rejected else 1
 
-    return patch.object(DeadLetters, "_write_some", wrong)
+    return patch.object(DeadLetterWriter, "_write_some", wrong)
 
 
 def _updates_forgotten() -> AbstractContextManager[Any]:

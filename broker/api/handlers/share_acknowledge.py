@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.share_requests import acknowledge, fill_in, member_of
-from broker.sharing.manager import Errors
+from broker.sharing.manager import PartitionErrors
 from broker.sharing.sessions import INITIAL_EPOCH, ShareSession
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse
@@ -25,7 +25,7 @@ def handle(request: ShareAcknowledgeRequest, context: RequestContext) -> Handler
     return outcome.map(lambda errors: _response(session, errors, context))
 
 
-def _response(session: ShareSession, errors: Errors, context: RequestContext) -> ShareAcknowledgeResponse:
+def _response(session: ShareSession, errors: PartitionErrors, context: RequestContext) -> ShareAcknowledgeResponse:
     responses = {}
     for partition_id, error in errors.items():
         data = responses[partition_id] = ShareAcknowledgeResponse.PartitionData(partition_index=partition_id[1])

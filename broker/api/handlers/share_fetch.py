@@ -14,10 +14,10 @@ from typing import Final
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.share_requests import acknowledge, fill_in, has_acknowledgements, member_of
 from broker.environment.deferred import Deferred
-from broker.sharing.acquiring import Taker
+from broker.sharing.acquisition import AcquireParams
 from broker.sharing.manager import Acknowledgements
 from broker.sharing.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession
-from broker.sharing.share_fetch import Answers, FetchLimits, PartitionData, ShareFetch
+from broker.sharing.share_fetch import FetchLimits, PartitionData, PartitionResponses, ShareFetch
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
@@ -73,11 +73,11 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
     if context.charges is not None:
         max_bytes = int(min(max_bytes, max(context.charges.fetch_max_bytes, 1)))
     limits = FetchLimits(request.max_records, max_bytes, min(request.min_bytes, max_bytes), request.max_wait_ms)
-    taker = Taker(session.member_id, max(request.batch_size, 1), request.share_acquire_mode == RECORD_LIMIT)
+    params = AcquireParams(session.member_id, max(request.batch_size, 1), request.share_acquire_mode == RECORD_LIMIT)
     is_refused = None
     if node.authorizer is not None:
         is_refused = cache(lambda topic: not context.allows(Operation.READ, ResourceType.TOPIC, topic))
-    return node.sharing.manager.fetch(session, taker, limits, is_refused)
+    return node.sharing.manager.fetch(session, params, limits, is_refused)
 
 
 def _when_both(acknowledged: Acknowledgements, fetch: ShareFetch | None) -> Deferred[None]:
@@ -112,16 +112,16 @@ def _response(
     return response
 
 
-def _changed_partitions(session: ShareSession, fetch: ShareFetch) -> Answers:
+def _changed_partitions(session: ShareSession, fetch: ShareFetch) -> PartitionResponses:
     """Returns the partitions with records or errors, and those that are new to the session or well again."""
     fetch.result()  # Raises what went wrong while it waited.
-    responses, entries = fetch.answers, session.partitions
+    responses, entries = fetch.responses, session.partitions
     for partition in fetch.partitions:
         partition_id = partition.key.topic_id, partition.key.partition
         entry = entries.get(partition_id)
-        if entry is not None and entry.must_tell and partition.is_loaded:
+        if entry is not None and entry.must_report and partition.is_loaded:
             responses.setdefault(partition_id, PartitionData(partition_index=partition_id[1]))
     for partition_id, data in responses.items():
         if partition_id in entries:
-            entries[partition_id].must_tell = data.error_code != ErrorCode.NONE
+            entries[partition_id].must_report = data.error_code != ErrorCode.NONE
     return responses

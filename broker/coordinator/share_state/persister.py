@@ -19,7 +19,6 @@ from broker.coordinator.runtime.timers import AlarmClock
 from broker.coordinator.share_state.share_coordinator import ShareCoordinator
 from broker.coordinator.share_state.values import (
     Call,
-    Read,
     SharePartitionKey,
     StateBatch,
     StateResult,
@@ -95,9 +94,6 @@ class StatePersister:
         """The first call of each queue is under way."""
         self._remotes: dict[int, RemoteCoordinator] = {}
         self._is_closed = False
-
-    def read(self, key: SharePartitionKey, leader_epoch: int) -> asyncio.Future[StateResult]:
-        return self.call(key, Read(leader_epoch))
 
     def write(
         self,

@@ -63,11 +63,14 @@ class ShareCoordinator(Coordinator["ShareShard"]):
             assert leader_epoch is not None
             return self._writer.delete_records(topic_partition, leader_epoch, offset, synced_offset)
 
-        return ShareShard(self._settings, timers, self.exists, delete_records)
+        return ShareShard(self._settings, timers, self.exists, self._leader_epoch_of, delete_records)
 
     def exists(self, key: SharePartitionKey) -> bool:
         topic = self._image().topics.by_id.get(key.topic_id)
         return topic is not None and key.partition in topic.partitions
+
+    def _leader_epoch_of(self, key: SharePartitionKey) -> int:
+        return self._image().topics.by_id[key.topic_id].partitions[key.partition].leader_epoch
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if delta.topics_delta is not None and delta.topics_delta.deleted_topic_ids:

@@ -43,13 +43,15 @@ class ShareShard:
         settings: ShareStateSettings,
         timers: ShardTimers,
         exists: Callable[[SharePartitionKey], bool],
+        leader_epoch_of: Callable[[SharePartitionKey], int],
         delete_records: DeleteRecords,
     ) -> None:
-        """`exists` says whether the metadata has the partition of a key."""
+        """`exists` says whether the metadata has the partition of a key. If so, `leader_epoch_of` has its epoch."""
         self.states = StoredStates()
         self.pruning = LogPruner(self.states, settings, timers, exists, delete_records)
         self._settings = settings
         self._exists = exists
+        self._leader_epoch_of = leader_epoch_of
 
     # ---- the log
 
@@ -105,10 +107,14 @@ class ShareShard:
         has_offset = call.start_offset != NO_START_OFFSET
         if present is not None and present.state_epoch == call.state_epoch and not has_offset:
             return None  # A request that arrives twice must not make the group forget its position.
+        leader_epoch = 0 if present is None else present.leader_epoch
+        if has_offset:
+            # Leaders take a position in a later epoch than the stored one for a sign that the log was truncated.
+            leader_epoch = max(leader_epoch, self._leader_epoch_of(key))
         state = StoredState(
             snapshot_epoch=0 if present is None else present.snapshot_epoch + 1,
             state_epoch=call.state_epoch,
-            leader_epoch=0 if present is None else present.leader_epoch,
+            leader_epoch=leader_epoch,
             start_offset=call.start_offset,
             delivery_complete_count=0 if has_offset else NO_COUNT,
             created_ms=now_ms,

@@ -106,7 +106,7 @@ class Persister(Protocol):
     """The part of the client that leaders of partitions use. Calls for one key take effect in their order. A future
     always gets a result. After COORDINATOR_NOT_AVAILABLE a write may still have happened."""
 
-    def read(self, key: SharePartitionKey, leader_epoch: int) -> asyncio.Future[StateResult]: ...
+    def call(self, key: SharePartitionKey, call: Call) -> asyncio.Future[StateResult]: ...
 
     def write(
         self,

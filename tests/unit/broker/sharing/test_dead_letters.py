@@ -109,8 +109,8 @@ async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path) -> None:
             await cluster.create_topic(name, replicas=(1,))
         await cluster.create_topic("dlq.t", replicas=(2,), leader=-1, configs=ENABLED)
         await initialize(node)
-        sharing = node.services.sharing
-        sharing.endpoint_of = looked_up = Mock(wraps=sharing.endpoint_of)
+        context = node.services.sharing.context
+        context.endpoint_of = looked_up = Mock(wraps=context.endpoint_of)
         async with connected(node) as client, member_of(node, "a") as member:
             await produce(client, "t", batch(b"a"))
             await member.fetch()

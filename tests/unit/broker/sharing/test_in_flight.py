@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from broker.coordinator.share_state.values import StateBatch
-from broker.sharing import acquiring
-from broker.sharing.acquiring import LogBatch, Taker
-from broker.sharing.in_flight import ACCEPT, GAP, REJECT, RELEASE, RENEW, Change, InFlight, are_well_formed
+from broker.sharing import acquisition
+from broker.sharing.acquisition import AcquireParams, LogBatch
+from broker.sharing.in_flight import ACCEPT, GAP, REJECT, RELEASE, RENEW, InFlightRecords, StateChange, are_well_formed
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run
 from broker.sharing.settings import ShareSettings
 from broker.sharing.views import ShareCounters
@@ -32,22 +32,22 @@ class Queue:
         self.aborted: list[LogBatch] = []
         self.settings = ShareSettings(**settings)
         self.counters = ShareCounters()
-        self.records = InFlight(0, stored, self.counters)
+        self.records = InFlightRecords(0, stored, self.counters)
         self.runs = self.records.runs
         self.now_s = 0.0
 
     def fetch(self, member: str, count: int, *, strict: bool = False, size: int = 500) -> list[tuple[int, int, int]]:
-        if acquiring.next_offset(self.runs, self.settings) is None:
+        if acquisition.next_offset(self.runs, self.settings) is None:
             return []
-        asked = acquiring.wanted(self.runs, count, self.settings)
+        asked = acquisition.next_range(self.runs, count, self.settings)
         found = [b for b in self.log if b.last_offset >= asked.first_offset and b.base_offset <= asked.last_offset]
         if not found:
             return []
-        taker, aborted = Taker(member, size, strict), [each for each in found if each in self.aborted]
-        taken = acquiring.acquire(self.runs, taker, asked, found, aborted, self.settings, self.now_s, 0)
+        params, aborted = AcquireParams(member, size, strict), [each for each in found if each in self.aborted]
+        taken = acquisition.acquire(self.runs, params, asked, found, aborted, self.settings, self.now_s, 0)
         return [(run.first_offset, run.last_offset, run.delivery_count) for run in taken]
 
-    def begin(self, member: str, *batches: ShareFetchRequest.AcknowledgementBatch) -> Change:
+    def begin(self, member: str, *batches: ShareFetchRequest.AcknowledgementBatch) -> StateChange:
         return self.records.acknowledge(member, batches, self.settings, self.now_s)
 
     def acknowledge(self, member: str, first: int, last: int, *kinds: int) -> list[StateBatch]:
@@ -57,7 +57,7 @@ class Queue:
         self.now_s += seconds
         return self.commit(self.records.expire(self.settings, self.now_s))
 
-    def commit(self, change: Change) -> list[StateBatch]:
+    def commit(self, change: StateChange) -> list[StateBatch]:
         self.records.commit(change)
         return change.state_batches()
 
@@ -177,7 +177,7 @@ def test_aborted_batches_and_gaps_are_never_handed_out() -> None:
     queue = Queue()
     queue.aborted = [queue.log[0], queue.log[2]]
     assert queue.fetch("a", 40) == [(10, 19, 1), (30, 39, 1)]
-    acquiring.skip(queue.runs, 40, 499)
+    acquisition.skip(queue.runs, 40, 499)
     assert queue.fetch("a", 10) == [(500, 509, 1)]
     assert (queue.runs.start_offset, queue.records.delivery_complete_count) == (10, 470)
 
@@ -229,9 +229,9 @@ def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
     draw, queue = random.Random(seed), Queue(end=300, max_record_locks=100, delivery_count_limit=2 + seed % 5)
     locks: dict[int, tuple[str, float]] = {}
     deliveries, ended = [0] * 300, set[int]()
-    under_way: list[tuple[Change, dict[int, tuple[str, float]]]] = []
+    under_way: list[tuple[StateChange, dict[int, tuple[str, float]]]] = []
 
-    def begun(change: Change) -> None:
+    def begun(change: StateChange) -> None:
         under_way.append((change, {at: locks.pop(at) for run in change.runs for at in _offsets(*_ends(run))}))
 
     for _ in range(20_000):

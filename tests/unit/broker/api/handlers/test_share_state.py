@@ -69,5 +69,5 @@ async def test_the_first_call_makes_the_topic(node: MiniNode) -> None:
     assert await persister.call(key, Initialize(1, 10)) == StateResult()
     assert node.metadata.image.configs.of_topic("__share_group_state")["cleanup.policy"] == "delete"
     assert await persister.write(key, 1, 0, 12, 0, ()) == StateResult()
-    assert (await persister.read(key, 0)).start_offset == 12
-    assert (await persister.read(key_of(node, 2), 0)).error == ErrorCode.INVALID_REQUEST
+    assert (await persister.call(key, Read(0))).start_offset == 12
+    assert (await persister.call(key_of(node, 2), Read(0))).error == ErrorCode.INVALID_REQUEST

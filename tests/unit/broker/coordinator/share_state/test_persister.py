@@ -10,7 +10,7 @@ import pytest
 from broker.coordinator.share_state import persister
 from broker.coordinator.share_state.messages import calls_in, response_of
 from broker.coordinator.share_state.persister import PATIENCE_S, StatePersister
-from broker.coordinator.share_state.values import Initialize, ReadSummary, StateBatch, StateResult
+from broker.coordinator.share_state.values import Initialize, Read, ReadSummary, StateBatch, StateResult
 from broker.metadata.registrations import Endpoint
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
@@ -95,7 +95,7 @@ async def test_calls_keep_their_order_and_waiting_writes_become_one(leader: int)
     brokers = await started(leader)
     brokers.bench.log.is_held = True
     writes = [brokers.acknowledge(offset) for offset in (1, 2, 3)]
-    read, fenced, last = brokers.persister.read(KEY, 1), brokers.acknowledge(4), brokers.acknowledge(5, 1)
+    read, fenced, last = brokers.persister.call(KEY, Read(1)), brokers.acknowledge(4), brokers.acknowledge(5, 1)
     await run_tasks()
     assert not any(each.done() for each in writes)
     brokers.bench.log.is_held = False
@@ -122,7 +122,7 @@ async def test_a_call_waits_for_a_coordinator_but_not_forever(leader: int | None
     brokers.failure = ConnectionRefusedError()
     early = brokers.acknowledge(1)
     await brokers.pass_s(PATIENCE_S - 2)
-    late = brokers.persister.read(KEY, 0)
+    late = brokers.persister.call(KEY, Read(0))
     await brokers.pass_s(3)
     assert early.result().error == ErrorCode.COORDINATOR_NOT_AVAILABLE and not late.done()
     assert (brokers.creations > 0) == (leader is None)

@@ -1,10 +1,10 @@
 """Chooses the records that a fetch acquires. These are pure functions of `Runs`.
 
-A fetch takes three steps. `wanted` names the offsets to look for, the shell finds their batches in the log, and
-`acquire` hands them out. Records that came back go first. New ones follow, as far as the limit on locks lets them.
-Unless the member asks for a strict limit, whole batches are handed out, so both limits can be exceeded by one batch.
+A fetch takes three steps. `next_range` names the offsets to look for, the shell finds their batches in the log, and
+`acquire` delivers them. Records that came back go first. New ones follow, as far as the limit on locks lets them.
+Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one batch.
 
-Records that keep coming back are handed out in ever smaller portions, and alone on their last attempt. So one record
+Records that keep coming back are delivered in ever smaller portions, and alone on their last attempt. So one record
 that kills its consumers does not take its neighbours with it. Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
 """
 
@@ -22,7 +22,7 @@ _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2
 
 
-class Taker(NamedTuple):
+class AcquireParams(NamedTuple):
     """A member, and how its fetch wants records."""
 
     member_id: str
@@ -32,7 +32,7 @@ class Taker(NamedTuple):
     """The acquire mode is record_limit."""
 
 
-class Wanted(NamedTuple):
+class AcquireRange(NamedTuple):
     first_offset: int
     last_offset: int
     records_count: int
@@ -57,17 +57,19 @@ def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
     return runs.end_offset if runs.end_offset - runs.start_offset < settings.max_record_locks else None
 
 
-def wanted(runs: Runs, max_records: int, settings: ShareSettings) -> Wanted:
+def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> AcquireRange:
     """Returns the offsets that a fetch would acquire from an endless log. `next_offset` must have found one."""
-    room = settings.max_record_locks - (runs.end_offset - runs.start_offset)
-    count = left = min(max_records, room) if room > 0 else max_records
+    capacity = settings.max_record_locks - (runs.end_offset - runs.start_offset)
+    count = left = min(max_records, capacity) if capacity > 0 else max_records
     first_offset = last_offset = runs.end_offset
     for run in runs.free():
         first_offset, last_offset = min(first_offset, run.first_offset), run.last_offset
         if run.size >= left:
-            return Wanted(first_offset, run.batch[-1] if run.delivery_count else run.first_offset + left - 1, count)
+            return AcquireRange(
+                first_offset, run.batch[-1] if run.delivery_count else run.first_offset + left - 1, count
+            )
         left -= run.size
-    return Wanted(first_offset, runs.end_offset + left - 1 if room > 0 else last_offset, count)
+    return AcquireRange(first_offset, runs.end_offset + left - 1 if capacity > 0 else last_offset, count)
 
 
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
@@ -82,42 +84,44 @@ def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
 
 def acquire(
     runs: Runs,
-    taker: Taker,
-    asked: Wanted,
+    params: AcquireParams,
+    requested: AcquireRange,
     batches: Sequence[LogBatch],
     aborted: Sequence[LogBatch],
     settings: ShareSettings,
     now_s: float,
     now_ms: int,
 ) -> list[Run]:
-    """Locks records of the batches for the member, and returns their runs. The first batch has `asked.first_offset`."""
-    if asked.last_offset >= runs.end_offset:
-        _admit(runs, batches, taker)
+    """Locks records of the batches for the member, and returns their runs. They begin at `requested.first_offset`."""
+    if requested.last_offset >= runs.end_offset:
+        _admit(runs, batches, params)
     for batch in aborted:
         skip(runs, batch.base_offset, min(batch.last_offset, runs.end_offset - 1))
-    taken = _choose(runs, taker, asked, batches[-1].last_offset, settings.delivery_count_limit)
+    taken = _choose(runs, params, requested, batches[-1].last_offset, settings.delivery_count_limit)
     lock_end_s = now_s + settings.lock_duration_ms / 1000
     for run in taken:
         runs.set_state(run, ACQUIRED)
         run.delivery_count += 1
-        run.member_id, run.acquired_ms, run.lock_end_s = taker.member_id, now_ms, lock_end_s
+        run.member_id, run.acquired_ms, run.lock_end_s = params.member_id, now_ms, lock_end_s
     return taken
 
 
-def _admit(runs: Runs, batches: Sequence[LogBatch], taker: Taker) -> None:
+def _admit(runs: Runs, batches: Sequence[LogBatch], params: AcquireParams) -> None:
     """Brings the new records of the batches into flight."""
-    if not taker.is_strict and batches[-1].base_offset - runs.end_offset >= taker.batch_size:
+    if not params.is_strict and batches[-1].base_offset - runs.end_offset >= params.batch_size:
         for batch in batches:
-            if batch.base_offset - runs.end_offset >= taker.batch_size:
+            if batch.base_offset - runs.end_offset >= params.batch_size:
                 runs.extend(batch.base_offset, AVAILABLE)
     runs.extend(batches[-1].last_offset + 1, AVAILABLE)
 
 
-def _choose(runs: Runs, taker: Taker, asked: Wanted, last_offset: int, delivery_count_limit: int) -> list[Run]:
+def _choose(
+    runs: Runs, params: AcquireParams, requested: AcquireRange, last_offset: int, delivery_count_limit: int
+) -> list[Run]:
     throttled_count = max(_THROTTLED_COUNT_MIN, (delivery_count_limit + 1) // 2)
-    free = runs.free_between(asked.first_offset, last_offset)
+    free = runs.free_between(requested.first_offset, last_offset)
     chosen: list[Run] = []
-    left = asked.records_count
+    left = requested.records_count
     for _, same_batch in groupby(free, _BATCH):
         some = list(same_batch)
         if left <= 0:
@@ -125,15 +129,15 @@ def _choose(runs: Runs, taker: Taker, asked: Wanted, last_offset: int, delivery_
         if any(run.delivery_count >= throttled_count for run in some):
             if chosen:
                 break
-            most = _portion(some, throttled_count, delivery_count_limit)
-            return _first(runs, some, min(most, left) if taker.is_strict else most, last_offset)
-        some = _first(runs, some, left if taker.is_strict else len(some[0].batch), last_offset)
+            most = _throttled_size(some, throttled_count, delivery_count_limit)
+            return _take_first(runs, some, min(most, left) if params.is_strict else most, last_offset)
+        some = _take_first(runs, some, left if params.is_strict else len(some[0].batch), last_offset)
         left -= sum([run.size for run in some])
         chosen += some
     return chosen
 
 
-def _portion(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
+def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
     """Returns how many of the free records of one batch go out together. Each further attempt halves the number."""
     attempts = next(run.delivery_count for run in free if run.delivery_count >= throttled_count)
     most = max(1, len(free[0].batch) >> (attempts - throttled_count + 1))
@@ -145,7 +149,7 @@ def _portion(free: Sequence[Run], throttled_count: int, delivery_count_limit: in
     return most
 
 
-def _first(runs: Runs, free: Sequence[Run], count: int, last_offset: int) -> list[Run]:
+def _take_first(runs: Runs, free: Sequence[Run], count: int, last_offset: int) -> list[Run]:
     """Returns the first `count` records of the runs, up to `last_offset`."""
     found = []
     for run in free:

@@ -1,6 +1,6 @@
 """Finds the whole batches of a log that have certain offsets. It reads their headers alone, and works on any thread.
 
-A fetch may end within a batch, but a share fetch has to know each offset that it hands out. Counterpart:
+A fetch may end within a batch, but a share fetch has to know each offset that it delivers. Counterpart:
 ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
 """
 
@@ -10,7 +10,7 @@ from collections import defaultdict
 from struct import Struct
 from typing import Final, NamedTuple
 
-from broker.sharing.acquiring import LogBatch
+from broker.sharing.acquisition import LogBatch
 from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import (
     CONTROL_FLAG,
@@ -32,14 +32,14 @@ _SMALL_BATCH_BYTES: Final = 2048
 """After a smaller batch, one read brings many headers. After a larger one, it brings one."""
 
 
-class Search(NamedTuple):
+class BatchQuery(NamedTuple):
     first_offset: int
     last_offset: int
     max_bytes: int
     is_read_committed: bool
 
 
-class Found(NamedTuple):
+class FoundBatches(NamedTuple):
     first_offset: int
     """The first offset of the search that the log has. Compaction has removed the ones before."""
     file: File | None
@@ -51,22 +51,22 @@ def readable_end(log: Log, is_read_committed: bool) -> int:
     return log.last_stable_offset if is_read_committed else log.high_watermark
 
 
-def find_batches(log: Log, search: Search, end_offset: int, wait: bool) -> Found:
+def find_batches(log: Log, search: BatchQuery, end_offset: int, wait: bool) -> FoundBatches:
     """Returns batches of one segment. The first may exceed `max_bytes`. Errors are those of `Log.read`."""
     found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
     if found.file is None or found.first_offset > search.first_offset:
-        return Found(found.first_offset, None, [], [])
+        return FoundBatches(found.first_offset, None, [], [])
     try:
-        batches = _batches(found.file, found.position, found.position + found.size, search.last_offset, wait)
+        batches = _read_headers(found.file, found.position, found.position + found.size, search.last_offset, wait)
     except BlockingIOError:
         raise
     except OSError as error:
         raise storage_error(log.log_dir, error, f"reading {log.topic_partition}") from error
-    aborted = _aborted(log, found, batches) if search.is_read_committed else []
-    return Found(search.first_offset, found.file, batches, aborted)
+    aborted = _aborted_batches(log, found, batches) if search.is_read_committed else []
+    return FoundBatches(search.first_offset, found.file, batches, aborted)
 
 
-def _batches(file: File, position: int, end: int, last_offset: int, wait: bool) -> list[LogBatch]:
+def _read_headers(file: File, position: int, end: int, last_offset: int, wait: bool) -> list[LogBatch]:
     batches: list[LogBatch] = []
     chunk_bytes = _HEADER.size
     while position < end:
@@ -96,7 +96,7 @@ def _batches(file: File, position: int, end: int, last_offset: int, wait: bool) 
     return batches
 
 
-def _aborted(log: Log, found: LogSlice, batches: list[LogBatch]) -> list[LogBatch]:
+def _aborted_batches(log: Log, found: LogSlice, batches: list[LogBatch]) -> list[LogBatch]:
     of_transactions = [batch for batch in batches if batch.producer_id != NO_PRODUCER_ID]
     if not of_transactions:
         return []

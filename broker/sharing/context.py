@@ -1,0 +1,34 @@
+"""The parts of the node that share partitions use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from broker.sharing.views import ShareCounters
+
+if TYPE_CHECKING:
+    from broker.cluster.channel import ForwardingChannel
+    from broker.coordinator.share_state.values import Persister
+    from broker.environment.environment import Clock, Executor
+    from broker.metadata.image import MetadataImage
+    from broker.metadata.registrations import Endpoint
+    from broker.network.peer import Peer
+    from broker.replication.replica_manager import ReplicaManager
+    from config.dynamic import ConfigLayers
+
+
+@dataclass(slots=True, kw_only=True)
+class SharingContext:
+    replicas: ReplicaManager
+    persister: Persister
+    clock: Clock
+    executor: Executor
+    layers: Callable[[], ConfigLayers]
+    image: Callable[[], MetadataImage]
+    controller: ForwardingChannel
+    endpoint_of: Callable[[int], Endpoint | None]
+    connect: Callable[[Endpoint], Peer]
+    """These three create dead letter topics and reach their leaders."""
+    counters: ShareCounters = field(default_factory=ShareCounters)

@@ -1,0 +1,84 @@
+"""Reads the stored state of a share partition, and repairs it if it covers records that the log has lost.
+
+The state and the records are in different logs. A power failure or an unclean election can truncate the records and
+leave the state. New records then get offsets that count as done, and Kafka never delivers them.
+
+The log end does not show this once it has grown again, but leader epochs do. The state has the epoch of the last leader
+that used it, and that leader cannot have delivered a record of a later epoch.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Generator, Sequence
+
+from broker.coordinator.share_state.values import Call, Initialize, Read, ReadSummary, StateBatch, StateResult, Write
+from broker.sharing.runs import ACKNOWLEDGED, ARCHIVED
+from storage.checkpoints import EpochEntry
+from storage.log import Log
+
+logger = logging.getLogger(__name__)
+
+
+def recover_state(group_id: str, log: Log, leader_epoch: int) -> Generator[Call, StateResult, StateResult]:
+    """Yields the calls to the share coordinator, and takes their results. Returns the state, or the first error.
+
+    The `leader_epoch` of the returned state is the one that it had before."""
+    summary = yield ReadSummary()
+    if summary.error:
+        return summary
+    # A read with the new epoch would overwrite the stored one, and an interrupted repair could not be repeated.
+    stored_epoch = min(summary.leader_epoch, leader_epoch)
+    stored = yield Read(stored_epoch)
+    if stored.error:
+        return stored
+    end_offset = find_truncation(stored, stored_epoch, leader_epoch, log.leader_epochs.entries, log.log_end_offset)
+    if end_offset is not None:
+        logger.warning(
+            "share group %r has a position up to offset %d in %s, but the log has lost or never had its records from "
+            "offset %d on (a power failure, an unclean election, or a seek past the end); the group continues there",
+            *(group_id, _end_of(stored), log.topic_partition, end_offset),
+        )
+        for call in _repair_calls(stored, leader_epoch, end_offset):
+            if (result := (yield call)).error:
+                return result
+    if end_offset is not None or stored_epoch != leader_epoch:
+        stored = yield Read(leader_epoch)
+    return stored._replace(leader_epoch=stored_epoch)
+
+
+def find_truncation(
+    stored: StateResult, stored_epoch: int, leader_epoch: int, epochs: Sequence[EpochEntry], log_end_offset: int
+) -> int | None:
+    """Returns the offset from which the state describes other records than the log has, or None."""
+    end_offset = _end_of(stored)
+    later = [(epoch, start_offset) for epoch, start_offset in epochs if epoch > stored_epoch]
+    if not later:
+        return log_end_offset if end_offset > log_end_offset else None
+    (next_epoch, next_start), (last_epoch, last_start) = later[0], later[-1]
+    if end_offset <= next_start:
+        return None
+    # Kafka and earlier releases leave the stored epoch behind in two harmless cases: after a seek, which leaves no
+    # batches, and when a leader stays through a reassignment, which begins the very next epoch. Neither explains a
+    # position in the current epoch.
+    is_certain = end_offset > (last_start if last_epoch == leader_epoch else log_end_offset)
+    return next_start if is_certain or (stored.batches and next_epoch > stored_epoch + 1) else None
+
+
+def _end_of(stored: StateResult) -> int:
+    return stored.batches[-1].last_offset + 1 if stored.batches else stored.start_offset
+
+
+def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
+    """Only an initialization moves a position back. If the write after it is lost, records are delivered twice."""
+    start_offset = min(stored.start_offset, end_offset)
+    kept: list[StateBatch] = [
+        each._replace(last_offset=min(each.last_offset, end_offset - 1))
+        for each in stored.batches
+        if each.first_offset < end_offset
+    ]
+    count = sum(last - first + 1 for first, last, state, _ in kept if state in (ACKNOWLEDGED, ARCHIVED))
+    return [
+        Initialize(stored.state_epoch, start_offset),
+        Write(stored.state_epoch, leader_epoch, start_offset, count, kept),
+    ]
