@@ -40,18 +40,18 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
     ]
     looks_like_option = any(name.startswith("-") for name in names)
     line = [*words, *options, "--", *names] if looks_like_option else [*words, *names, *options]
-    return " ".join(map(_quoted, ["barnabas", *line]))
+    return " ".join(map(_shell_quote, ["barnabas", *line]))
 
 
-def _quoted(word: str) -> str:
+def _shell_quote(word: str) -> str:
     """Quotes a word for a shell. Control characters are escaped in the syntax of bash and zsh, so none is printed."""
     if word.isprintable():
         return shlex.quote(word)
-    return f"$'{''.join(each if each.isprintable() and each not in _SPECIAL else _escaped(each) for each in word)}'"
+    return f"$'{''.join(each if each.isprintable() and each not in _SPECIAL else _escape(each) for each in word)}'"
 
 
 _SPECIAL = "\\'"
 
 
-def _escaped(character: str) -> str:
+def _escape(character: str) -> str:
     return "".join(f"\\x{byte:02x}" for byte in character.encode("utf-8", "surrogateescape"))

@@ -143,7 +143,7 @@ class Client:
                 except UnreachableError as error:
                     cause: ClientError = error
                 except RefusedError as error:
-                    if not error.is_passing:
+                    if not error.is_retriable:
                         raise
                     cause = error
                 self._view = None

@@ -54,12 +54,14 @@ class RefusedError(ClientError):
             int(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED): ("transactional-id", transactional_id),
         }.get(code, ("cluster", None))
         is_known = operation and (name or code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-        self.right = f"{operation} {kind} {name or ''}".rstrip() if is_known else None
+        self.missing_permission = f"{operation} {kind} {name or ''}".rstrip() if is_known else None
         """The missing permission, if known."""
-        super().__init__(f"No right to {self.right}" if self.right else message or message_of(code))
+        super().__init__(
+            f"No right to {self.missing_permission}" if self.missing_permission else message or message_of(code)
+        )
 
     @property
-    def is_passing(self) -> bool:
+    def is_retriable(self) -> bool:
         """Whether the error is retriable, later or at another node."""
         return self.code in _PASSING
 
@@ -86,8 +88,8 @@ def with_remedy(error: ClientError) -> str:
         return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
     if isinstance(error, UnreachableError):
         return f"{error}; `{command('doctor')}` looks for the cause"
-    if isinstance(error, RefusedError) and error.right is not None:
-        return f"{error}; {_LOG_IN}, or add the ACL: `barnabas acl allow User:NAME {error.right}`"
+    if isinstance(error, RefusedError) and error.missing_permission is not None:
+        return f"{error}; {_LOG_IN}, or add the ACL: `barnabas acl allow User:NAME {error.missing_permission}`"
     remedy = _REMEDIES.get(error.code) if isinstance(error, RefusedError) else None
     return str(error) if remedy is None else f"{str(error).removesuffix('.')}; {remedy}"
 

@@ -13,7 +13,7 @@ def escape(text: str) -> str:
     """Escapes every control character, so that the text stays on one line and cannot control a terminal."""
     if text.isprintable():
         return text  # True for nearly all texts, and ten times faster than escaping.
-    return _CONTROL.sub(lambda match: _escaped(match.group()), text)
+    return _CONTROL.sub(lambda match: _escape_character(match.group()), text)
 
 
 def escape_lines(text: str) -> str:
@@ -21,6 +21,6 @@ def escape_lines(text: str) -> str:
     return "\n".join(escape(line) for line in text.split("\n"))
 
 
-def _escaped(character: str) -> str:
+def _escape_character(character: str) -> str:
     code = ord(character)
     return _KNOWN.get(character) or (f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}")

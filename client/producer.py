@@ -211,7 +211,7 @@ class Producer:
         batch = call.waiting[partition][0]
         if code in _FORGOTTEN:
             self._identity, batch.data = None, None
-        if error.is_passing or code in _UNDECIDED or code in _FORGOTTEN:
+        if error.is_retriable or code in _UNDECIDED or code in _FORGOTTEN:
             return UnreachableError(str(error))
         call.take(partition)
         if code in _TOO_LARGE and (half := len(batch.indexes) // 2):

@@ -26,7 +26,7 @@ NAMES_TOPICS: Final = 12
 """The last Fetch version that identifies topics by name."""
 SILENCE_S: Final = 10.0
 """How long a broker may stay silent beyond the fetch's maximum wait."""
-ANSWER_S: Final = 30.0
+RESPONSE_TIMEOUT_S: Final = 30.0
 """How long a response may take once it has begun."""
 PAUSE_S: Final = 0.2
 """The retry backoff."""
@@ -64,13 +64,13 @@ class Reader:
         self,
         client: Client,
         how: FetchConfig = FetchConfig(),  # noqa: B008
-        tell: Callable[[str], None] = lambda text: None,
+        on_error: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`tell` is called with each retriable error."""
+        """`on_error` is called with each retriable error."""
         self._client = client
         self._how = how
-        self._tell = tell
+        self._on_error = on_error
         self._clock = clock
         self._positions: dict[TopicPartition, int] = {}
         """Each partition's next offset, or EARLIEST or LATEST. Partitions that returned records most recently come
@@ -145,7 +145,7 @@ class Reader:
             response = self._client.ask(request, MetadataResponse)
             self._client.learn(response)
         except UnreachableError as error:
-            self._tell(with_remedy(error))
+            self._on_error(with_remedy(error))
             return []
         failed: list[Fetched] = []
         for topic in response.topics:
@@ -163,14 +163,14 @@ class Reader:
             self._missing[topic] = self._clock()
             return [Fetched(each, self._positions[each], error_code=error_code) for each in wanted]
         self._missing.pop(topic, None)
-        if error_code and not RefusedError(error_code).is_passing:
+        if error_code and not RefusedError(error_code).is_retriable:
             return [self._failure(each, error_code) for each in wanted]
         for each in wanted:
             leader = leaders.get(each.partition, -1)
             if leader >= 0:
                 self._brokers[each] = leader
             elif not error_code:
-                self._tell(f"{each} has no leader at this moment")
+                self._on_error(f"{each} has no leader at this moment")
         return []
 
     def _resolve_offsets(self) -> None:
@@ -183,7 +183,7 @@ class Reader:
             try:
                 found = offsets_from(self._client, broker, wanted, isolation=int(self._how.is_committed))
             except UnreachableError as error:
-                self._tell(with_remedy(error))
+                self._on_error(with_remedy(error))
                 found = {}
             self._positions |= {partition: reported.offset for partition, reported in found.items()}
             self._forget(wanted.keys() - found.keys())
@@ -193,7 +193,7 @@ class Reader:
 
     def _disconnect(self, broker: int, why: str) -> None:
         """Closes a connection, and forgets the leaders of its partitions."""
-        self._tell(f"broker {broker}: {why}")
+        self._on_error(f"broker {broker}: {why}")
         link = self._connections.pop(broker, None)
         if link is not None:
             link.connection.close()
@@ -262,7 +262,7 @@ class Reader:
         link = self._connections[broker]
         assert link.sent is not None
         try:
-            response = link.connection.receive(link.sent, self._clock() + ANSWER_S)
+            response = link.connection.receive(link.sent, self._clock() + RESPONSE_TIMEOUT_S)
         except OSError as error:
             self._disconnect(broker, str(error))
             return []
@@ -308,8 +308,8 @@ class Reader:
         return [fetched]
 
     def _handle_error(self, partition: TopicPartition, error_code: int) -> list[Fetched]:
-        is_passing = RefusedError(error_code).is_passing or error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        if is_passing or partition in self._followed:
+        is_retriable = RefusedError(error_code).is_retriable or error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        if is_retriable or partition in self._followed:
             self._forget([partition])
             return []
         return [self._failure(partition, error_code)]

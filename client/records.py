@@ -33,7 +33,7 @@ def delete_records(
             for partition, result in _delete_at_leader(client, leader, asked).items():
                 if isinstance(result, int):
                     begins[partition] = result
-                elif result.is_passing:
+                elif result.is_retriable:
                     raise result
                 else:
                     refused[partition] = result

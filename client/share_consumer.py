@@ -73,14 +73,14 @@ class ShareConsumer:
         client: Client,
         group: str,
         topics: Collection[str],
-        tell: Callable[[str], None] = lambda text: None,
+        on_error: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`tell` is called with retriable errors."""
+        """`on_error` is called with retriable errors."""
         self._client = client
         self._group = group
         self._topics = sorted(topics)
-        self._tell = tell
+        self._on_error = on_error
         self._clock = clock
         self.member_id = str(uuid4())
         self._epoch = _OPEN
@@ -106,11 +106,11 @@ class ShareConsumer:
             self._worked_s = self._clock()
             return found
         except (UnreachableError, RefusedError) as error:
-            if isinstance(error, RefusedError) and not _may_pass(error):
+            if isinstance(error, RefusedError) and not _is_retriable(error):
                 raise
             self._leaders = None
             if isinstance(error, UnreachableError) or self._clock() - self._worked_s > QUIET_S:
-                self._tell(str(error))
+                self._on_error(str(error))
             time.sleep(PAUSE_S)
             return []
 
@@ -128,7 +128,7 @@ class ShareConsumer:
             for each in (each for topic in response.responses for each in topic.partitions):
                 check(each.error_code, each.error_message, "read", topic=partition.topic, group=self._group)
         except (UnreachableError, RefusedError) as error:
-            self._tell(f"Records of {partition} are not acknowledged, and may be delivered again: {error}")
+            self._on_error(f"Records of {partition} are not acknowledged, and may be delivered again: {error}")
 
     def close(self) -> None:
         """Releases the records that are not acknowledged, and leaves the group. Timeouts do both after a failure."""
@@ -212,7 +212,9 @@ class ShareConsumer:
         names = {topic_id: name for name, topic_id in self._ids.items()}
         responses = [(names.get(topic.topic_id, ""), each) for topic in response.responses for each in topic.partitions]
         found = [
-            AcquiredRecords(TopicPartition(name, each.partition_index), _joined(each.records), each.acquired_records)
+            AcquiredRecords(
+                TopicPartition(name, each.partition_index), _concatenate(each.records), each.acquired_records
+            )
             for name, each in responses
             if name and each.acquired_records
         ]
@@ -240,11 +242,11 @@ class ShareConsumer:
         return {self._ids[topic]: numbers for topic, numbers in by_topic(partitions).items()}
 
 
-def _may_pass(error: RefusedError) -> bool:
-    return error.is_passing or error.code in _BEGIN_AGAIN
+def _is_retriable(error: RefusedError) -> bool:
+    return error.is_retriable or error.code in _BEGIN_AGAIN
 
 
-def _joined(data: RecordBytes) -> Buffer:
+def _concatenate(data: RecordBytes) -> Buffer:
     return b"" if data is None else data if isinstance(data, bytes | bytearray | memoryview) else b"".join(data)
 
 

@@ -23,7 +23,7 @@ def tail(
 ) -> Iterator[Record]:
     """Yields the records from `start` to below `end`, and stops early after `bytes_max`."""
     while start < end and bytes_max > 0:
-        response = _fetched(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
+        response = _fetch(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
         data = response.records
         if response.error_code or not data:
             check(response.error_code, operation="read", topic=partition.topic)
@@ -43,7 +43,7 @@ def tail(
             return
 
 
-def _fetched(
+def _fetch(
     client: Client, leader: int, partition: TopicPartition, offset: int, bytes_max: int
 ) -> FetchResponse.PartitionData:
     wanted = FetchRequest.FetchPartition(

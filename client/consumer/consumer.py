@@ -118,14 +118,14 @@ class Consumer:
         if self._subscription is not None:
             raise IllegalStateError("The consumer has a subscription, and cannot be assigned partitions as well")
         self._commit_automatically()
-        self._own(partitions)
+        self._set_assignment(partitions)
         self._due["pause"] = 0.0
 
     def unsubscribe(self) -> None:
         """Ends the subscription or the assignment."""
         self._commit_automatically()
         self._subscription, self._must_join, self.last_error = None, False, None
-        self._own(())
+        self._set_assignment(())
         membership, self._membership = self._membership, self._new_membership()
         if membership.member_id:
             with suppress(ClientError):  # The session expires anyway.
@@ -246,7 +246,7 @@ class Consumer:
                 raise
             self._must_join = True
             if error.code != ErrorCode.REBALANCE_IN_PROGRESS:
-                self._own(())
+                self._set_assignment(())
 
     def _join(self, subscription: Subscription) -> None:
         self._commit_automatically()
@@ -254,8 +254,8 @@ class Consumer:
         with self._patient:
             partitions = self._join_with_retries(subscription)
         if self._membership.member_id != member_id or self._membership.generation > generation + 1:
-            self._own(())  # Another member may have read them in between.
-        self._own(partitions)
+            self._set_assignment(())  # Another member may have read them in between.
+        self._set_assignment(partitions)
         self._must_join = False
 
     def _join_with_retries(self, subscription: Subscription) -> list[TopicPartition]:
@@ -266,13 +266,13 @@ class Consumer:
                 return subscription.join(self._membership)
             except (UnreachableError, RefusedError) as error:
                 failures += 1
-                is_passing = not isinstance(error, RefusedError) or error.is_passing or error.code in _FENCED
+                is_retriable = not isinstance(error, RefusedError) or error.is_retriable or error.code in _FENCED
                 # An error with such a cause has already been retried.
-                if not is_passing or failures >= JOINS_MAX or isinstance(error.__cause__, ClientError):
+                if not is_retriable or failures >= JOINS_MAX or isinstance(error.__cause__, ClientError):
                     raise
             time.sleep(QUIET_S * failures)
 
-    def _own(self, partitions: Collection[TopicPartition]) -> None:
+    def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._assigned = sorted(set(partitions))
         for partition in self._buffer.positions().keys() - self._assigned:
             self._buffer.drop(partition)

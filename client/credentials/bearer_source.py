@@ -83,7 +83,7 @@ class BearerSource:
             encode_bearer("", self.extensions)
         except ValueError as error:
             raise CredentialsError(str(error)) from None
-        self._get = self._own(options) if url is None else self._from(url, sasl, options)
+        self._get = self._unsecured_token_factory(options) if url is None else self._from(url, sasl, options)
         self._token: BearerToken | None = None
 
     def _check_classes(self, sasl: SaslProperties, url: str | None) -> None:
@@ -153,7 +153,7 @@ class BearerSource:
         headers["Authorization"] = f"Basic {b64encode(f'{client_id}:{secret}'.encode()).decode()}"
         return lambda: _request_token(url, {"grant_type": "client_credentials", **form}, headers, context, timeout_s)
 
-    def _own(self, options: Mapping[str, str]) -> Callable[[], str]:
+    def _unsecured_token_factory(self, options: Mapping[str, str]) -> Callable[[], str]:
         """Returns a function that creates unsigned tokens."""
         lifetime = options.get(f"{_OWN}LifetimeSeconds", "3600")
         if not lifetime.isdecimal():

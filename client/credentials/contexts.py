@@ -165,7 +165,7 @@ def ciphers_of(suites: Sequence[str]) -> tuple[list[str], bool]:
 
     Suites that OpenSSL lacks or this system forbids are omitted.
     """
-    known = _known()
+    known = _available_ciphers()
     older = [_openssl_name(suite) for suite in suites if suite not in _OF_TLS_1_3]
     return [name for name in older if name in known], any(suite in _OF_TLS_1_3 for suite in suites)
 
@@ -183,7 +183,7 @@ def _openssl_name(suite: str) -> str:
     )
 
 
-def _known() -> frozenset[str]:
+def _available_ciphers() -> frozenset[str]:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.set_ciphers("ALL:COMPLEMENTOFALL:@SECLEVEL=0")
     return frozenset(str(each["name"]) for each in context.get_ciphers())

@@ -46,11 +46,11 @@ def _attribute(encoded: bytes) -> str:
     (_, oid), (tag, value) = children(encoded)
     name = _oid(oid)
     if name in _NAMES and tag in _STRINGS:
-        return f"{_NAMES[name]}={_escaped(value.decode('utf-8', 'replace'))}"
+        return f"{_NAMES[name]}={_escape(value.decode('utf-8', 'replace'))}"
     return f"{_NAMES.get(name, name)}=#{element(tag, value).hex()}"
 
 
-def _escaped(text: str) -> str:
+def _escape(text: str) -> str:
     text = "".join(f"\\{each}" if each in _ESCAPED else each for each in text).replace("\0", "\\00")
     start, end = len(text) - len(text.lstrip(_BLANKS)), len(text.rstrip(_BLANKS))
     return "".join(each if start <= place < end else f"\\{each}" for place, each in enumerate(text))

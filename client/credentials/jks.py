@@ -43,7 +43,7 @@ def read_jks(content: bytes, password: str | None) -> JksStore:
     Without a password, its integrity is not verified. Raises JksError.
     """
     if password is not None:
-        digest = hashlib.sha1(_encoded(password) + _WHITENER + content[:-_DIGEST_BYTES]).digest()
+        digest = hashlib.sha1(_encode_password(password) + _WHITENER + content[:-_DIGEST_BYTES]).digest()
         if not hmac.compare_digest(digest, content[-_DIGEST_BYTES:]):
             raise JksError("the password is wrong, or the file is damaged")
     store = JksStore([], [])
@@ -106,7 +106,7 @@ def decrypt_key(hidden: bytes, password: str) -> bytes:
     Raises JksError.
     """
     [_, (_, secret)] = children(content_of(hidden))
-    secret_key = _encoded(password)
+    secret_key = _encode_password(password)
     salt, body, check = secret[:_DIGEST_BYTES], secret[_DIGEST_BYTES:-_DIGEST_BYTES], secret[-_DIGEST_BYTES:]
     stream, digest = bytearray(), salt
     while len(stream) < len(body):
@@ -118,5 +118,5 @@ def decrypt_key(hidden: bytes, password: str) -> bytes:
     return key
 
 
-def _encoded(password: str) -> bytes:
+def _encode_password(password: str) -> bytes:
     return password.encode("utf-16-be")

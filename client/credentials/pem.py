@@ -20,15 +20,15 @@ _ENTRY: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----",
 
 def entries(text: str, kind: str) -> list[str]:
     """Returns the entries whose name ends in `kind`, such as CERTIFICATE, or RSA PRIVATE KEY for PRIVATE KEY."""
-    return [_written(name, body) for name, body in _ENTRY.findall(text) if name.endswith(kind)]
+    return [_format_entry(name, body) for name, body in _ENTRY.findall(text) if name.endswith(kind)]
 
 
 def written(name: str, content: bytes) -> str:
     """Returns the PEM entry for DER content."""
-    return _written(name, base64.b64encode(content).decode())
+    return _format_entry(name, base64.b64encode(content).decode())
 
 
-def _written(name: str, body: str) -> str:
+def _format_entry(name: str, body: str) -> str:
     if ":" not in body:  # Otherwise it has headers, whose line breaks matter.
         body = "\n".join(textwrap.wrap("".join(body.split()), 64))
     return f"-----BEGIN {name}-----\n{body.strip()}\n-----END {name}-----\n"

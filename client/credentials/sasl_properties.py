@@ -103,7 +103,7 @@ class SaslProperties:
             return ()
         try:
             contexts = parse_file(text_of_file(self.read(path)))
-            modules = self._own(contexts)
+            modules = self._own_modules(contexts)
             for module in modules:
                 self._check_allowed(module)
         except OSError as error:
@@ -112,7 +112,7 @@ class SaslProperties:
             raise CredentialsError(f"{JAAS_FILE}: {path}: {error}") from None
         return modules
 
-    def _own(self, contexts: Mapping[str, tuple[LoginModule, ...]]) -> tuple[LoginModule, ...]:
+    def _own_modules(self, contexts: Mapping[str, tuple[LoginModule, ...]]) -> tuple[LoginModule, ...]:
         if self.listener_name is None:
             return contexts.get("KafkaClient", ())
         of_listener = contexts.get(f"{self.listener_name.lower()}.KafkaServer")

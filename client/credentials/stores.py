@@ -155,14 +155,16 @@ def _about(place: str) -> Iterator[None]:
 def _binary_entry(content: bytes, password: str, key_password: str | None, now_ms: int) -> KeyEntry | None:
     """Returns a key of a JKS or PKCS 12 store. Java accepts either format under either type."""
     is_jks = content.startswith(jks.MAGIC)
-    found = _chosen(jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys, now_ms)
+    found = _choose_key(
+        jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys, now_ms
+    )
     if found is None:
         return None
     key = jks.decrypt_key(found.content, key_password or password) if is_jks else found.content
     return KeyEntry(pem.written(pem.PRIVATE_KEY, key), None, _as_pem(found.certificates))
 
 
-def _chosen(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> JksKey | Pkcs12Key | None:
+def _choose_key(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> JksKey | Pkcs12Key | None:
     """Returns the first currently valid key in Java's order of aliases, or the first key if none is valid.
 
     Java always takes the first. Counterpart: SunX509KeyManagerImpl.

@@ -29,7 +29,7 @@ def language_of(text: str) -> str | None:
     try:
         return _of_json(json.loads(bare))
     except (ValueError, RecursionError):
-        # The parser of the language can tell where the mistake is.
+        # The language's parser can locate the mistake.
         return next((language for word, language in _KEYWORDS.items() if f'"{word}"' in bare), None)
 
 

@@ -196,11 +196,11 @@ class Registry:
             return self._ask(response_type, "DELETE", path, permanent=permanent)
         except RegistryRefusedError as error:
             referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
-            if referred is None or not (names := self._referring(referred[1], referred[2], permanent)):
+            if referred is None or not (names := self._describe_referrers(referred[1], referred[2], permanent)):
                 raise
             raise RegistryRefusedError(error.status, error.code, f"{error} Delete {', '.join(names)} first.") from None
 
-    def _referring(self, subject: str, version: str, deleted: bool) -> list[str]:
+    def _describe_referrers(self, subject: str, version: str, deleted: bool) -> list[str]:
         ids = self._ask(list[int], "GET", f"{_of(subject)}/versions/{version}/referencedby", deleted=deleted)
         paths = (f"/schemas/ids/{each}/versions" for each in ids[:NAMED_REFERRERS_MAX])
         places = (
@@ -239,9 +239,9 @@ class _ReferenceResolver:
             raise UnusableSchemaError(str(error)) from None
 
     def _references(self, references: Sequence[Reference], depth: int) -> Mapping[str, Schema]:
-        return {each.name: self._referred(each.subject, each.version, depth) for each in references}
+        return {each.name: self._resolve_reference(each.subject, each.version, depth) for each in references}
 
-    def _referred(self, subject: str, version: int, depth: int) -> Schema:
+    def _resolve_reference(self, subject: str, version: int, depth: int) -> Schema:
         if (subject, version) not in self._parsed:
             if depth > DEPTH_MAX or len(self._parsed) >= REFERENCES_MAX:
                 raise UnusableSchemaError(

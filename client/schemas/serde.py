@@ -90,7 +90,7 @@ class Serde:
         if data is None or schema_id is None or schema is None:
             return None
         try:
-            return self._decoded(data, schema_id, schema)
+            return self._decode_payload(data, schema_id, schema)
         except SerializationError:
             return None
 
@@ -99,7 +99,7 @@ class Serde:
         schema_id = schema_id_in(data)
         if schema_id is None:
             raise SerializationError("it does not begin with a zero byte and a schema's id")
-        return self._decoded(data, schema_id, self.registry.schema(schema_id))
+        return self._decode_payload(data, schema_id, self.registry.schema(schema_id))
 
     def encode(self, value: Any, schema_id: int, message: str | None = None) -> bytes:
         """`message` names a Protobuf message; the default is the first. Raises SerializationError or a registry
@@ -116,7 +116,7 @@ class Serde:
         is_avro = self.registry.schema(schema_id).schema_type == "AVRO"
         return self.encode(value_of(text, is_exact=is_avro), schema_id, message)
 
-    def _decoded(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
+    def _decode_payload(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
         from schemas import InvalidValueError
 
         try:

@@ -78,7 +78,7 @@ class Transport:
         failures = []
         for endpoint in self._endpoints:
             try:
-                response = _parsed(*self._exchange(endpoint, method, path, data))
+                response = _parse_response(*self._exchange(endpoint, method, path, data))
             except (OSError, ValueError, http.client.HTTPException, CredentialsError, AuthenticationError) as error:
                 failures.append(f"{endpoint.shown}: {_cause(error)}")
                 continue
@@ -144,7 +144,7 @@ class Transport:
         return self._access.tls()
 
 
-def _parsed(status: int, data: bytes) -> Any:
+def _parse_response(status: int, data: bytes) -> Any:
     """Raises RegistryRefusedError for a registry's error, and OSError for another program's response."""
     try:
         response = json.loads(data)

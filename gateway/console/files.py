@@ -27,13 +27,13 @@ def all_records(request: Request) -> Response:
     rest = pieces()
     first = next(rest, b"")  # An error surfaces now, while it can still be shown as a page.
     return StreamingResponse(
-        _streamed(download.HEADING + first if is_csv else first, rest),
+        _stream(download.HEADING + first if is_csv else first, rest),
         media_type="text/csv" if is_csv else "application/jsonl",
         headers=_saved_as(f"{request.path_params['topic']}.{'csv' if is_csv else 'jsonl'}"),
     )
 
 
-async def _streamed(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIterator[bytes]:
+async def _stream(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIterator[bytes]:
     """Stops reading as soon as the browser disconnects, even while a search finds nothing."""
     piece: bytes | None = first
     try:

@@ -21,7 +21,7 @@ from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
 from client.topics import INTERNAL
 from gateway.console.cluster_view import ClusterView
-from gateway.console.history import Point, extended
+from gateway.console.history import Point, append_sample
 from protocol.ids import TopicPartition
 
 PAUSE_S: Final = 2.0
@@ -123,7 +123,9 @@ class _Sampler:
         self._topics = snapshot.topics
         found = rates(self._before, look, snapshot.topics, INTERNAL)
         if self._before is not None:
-            self.points = extended(self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None)
+            self.points = append_sample(
+                self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None
+            )
         self._before = look
         # A copy, because the watch keeps changing its snapshot.
         kept = Snapshot(

@@ -54,7 +54,7 @@ def json_response(value: object, status: int = 200, content_type: str | None = N
     return Response(status, msgspec.json.encode(value), content_type)
 
 
-def decoded(data: bytes, kind: type[T]) -> T:
+def decode_json(data: bytes, kind: type[T]) -> T:
     """Returns JSON as a value of this kind: a msgspec.Struct, say, or `object`. Raises ApiError."""
     if not data.strip():
         raise ApiError(422, "The request needs a JSON body")
@@ -144,8 +144,8 @@ class Request:
         return self._body
 
     async def json(self, kind: type[T]) -> T:
-        """Returns the body as `decoded` does."""
-        return decoded(await self.body(), kind)
+        """Returns the body as `decode_json` does."""
+        return decode_json(await self.body(), kind)
 
     def hold(self, size: int) -> None:
         """Accounts for the body bytes that the handler now holds. Raises ApiError above the limit."""
@@ -240,10 +240,10 @@ class Routes:
 
 def error_of(error: ClientError) -> ApiError:
     """Maps a cluster error to a response, with the codes of Confluent's REST proxy."""
-    if isinstance(error, RefusedError) and error.right is not None:
+    if isinstance(error, RefusedError) and error.missing_permission is not None:
         return ApiError(40301, str(error))
-    is_passing = isinstance(error, UnreachableError) or (isinstance(error, RefusedError) and error.is_passing)
-    return ApiError(50003 if is_passing else 50002, str(error))
+    is_retriable = isinstance(error, UnreachableError) or (isinstance(error, RefusedError) and error.is_retriable)
+    return ApiError(50003 if is_retriable else 50002, str(error))
 
 
 class Api:

@@ -15,7 +15,7 @@ def media_type(header: str) -> str:
     return header.partition(";")[0].strip().lower()
 
 
-def accepted(header: str) -> list[str]:
+def parse_accept(header: str) -> list[str]:
     """Returns the ranges of a header `Accept`, the most wanted first. A request without one accepts any type."""
     weights = {ANY if (name := media_type(each)) == "*" else name: _weight(each) for each in header.split(",")}
     weights.pop("", None)

@@ -81,5 +81,5 @@ class LoginRateLimiter:
 
 
 def _key(text: str) -> bytes:
-    """A digest has one size, and the time of a look-up reveals nothing about the text."""
+    """A digest has a fixed size, and its lookup time reveals nothing about the text."""
     return sha256(text.encode(errors="replace")).digest()

@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
-from gateway.http.api import NO_CONTENT, ApiError, Request, decoded
+from gateway.http.api import NO_CONTENT, ApiError, Request, decode_json
 from gateway.http.service import ServiceConfig
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
 from gateway.registry.calls.table import ExecutionMode, Route
@@ -84,9 +84,9 @@ class Registry:
         if store.is_loaded:
             return
         until_s = time.monotonic() + self._timeout_s
-        with self._counted():
+        with self._count_waiting():
             while not store.is_loaded:
-                if not _may_pass(store.problem) or time.monotonic() >= until_s:
+                if not _is_retriable(store.problem) or time.monotonic() >= until_s:
                     cause = store.problem or "it is still reading"
                     raise ApiError(errors.STORE_FAILED, f"The registry has not read {self._options.topic}: {cause}")
                 await asyncio.sleep(PAUSE_S)
@@ -94,14 +94,14 @@ class Registry:
     async def answer(self, row: Route, request: Request) -> Any:
         """Raises ApiError and ClientError."""
         if row.mode is not ExecutionMode.LASTING:
-            with self._counted():
+            with self._count_waiting():
                 return await self._handle_fresh(row, request)
         try:
             return await self._read(row.answer, request)
         except ApiError as error:
             if error.code != errors.NO_SCHEMA or self._election.is_leader():
                 raise
-        with self._counted():
+        with self._count_waiting():
             await self._freshness.ensure()
             return await self._read(row.answer, request)
 
@@ -186,7 +186,7 @@ class Registry:
                 )
 
     @contextmanager
-    def _counted(self) -> Iterator[None]:
+    def _count_waiting(self) -> Iterator[None]:
         if self._waiting >= WAITING_MAX:
             raise ApiError(errors.BUSY, f"{WAITING_MAX} other requests are waiting: try again in a moment")
         self._waiting += 1
@@ -210,13 +210,13 @@ class Registry:
         return Client(self._config.addresses, settings)
 
 
-def _may_pass(problem: ClientError | None) -> bool:
+def _is_retriable(problem: ClientError | None) -> bool:
     """Returns whether the error is retriable. A missing ACL, wrong credentials or an unsuitable topic need an
     operator."""
     return (
         problem is None
         or isinstance(problem, UnreachableError)
-        or (isinstance(problem, RefusedError) and not problem.right)
+        or (isinstance(problem, RefusedError) and not problem.missing_permission)
     )
 
 
@@ -231,7 +231,7 @@ def _forwarded_request(request: Request, body: bytes) -> ForwardedRequest:
     return ForwardedRequest(
         request.method,
         address,
-        None if request.method == "DELETE" else decoded(body, object),
+        None if request.method == "DELETE" else decode_json(body, object),
         request.header("authorization") or None,
         {TAKES_NEW_FIELDS: "true"} if takes_new_fields(request) else {},
     )

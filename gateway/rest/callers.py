@@ -17,7 +17,7 @@ from client.schemas.access import access_of
 from client.schemas.cache import Cache
 from client.schemas.registry import Registry
 from client.settings import Settings
-from gateway.http.api import ApiError, Request, decoded
+from gateway.http.api import ApiError, Request, decode_json
 from gateway.http.authentication import HeaderAuthenticator
 from gateway.http.clients import ClientPool
 from gateway.http.logins import AuthenticatedUser, Logins
@@ -96,7 +96,7 @@ class Call(NamedTuple):
     base_url: str
 
     def json(self, kind: type[T]) -> T:
-        return decoded(self.body, kind)
+        return decode_json(self.body, kind)
 
     def name(self, name: str) -> str:
         return self.request.names[name]

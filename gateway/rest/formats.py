@@ -12,7 +12,7 @@ import msgspec
 from client.schemas.errors import SerializationError
 from client.schemas.registry import AVRO, JSON, PROTOBUF
 from client.schemas.serde import value_of
-from gateway.http.media import accepted, media_type
+from gateway.http.media import media_type, parse_accept
 
 BINARY: Final = "binary"
 PLAIN_JSON: Final = "json"
@@ -42,7 +42,7 @@ def format_of(content_type: str) -> str | None:
 
 
 def takes_json(accept: str) -> bool:
-    ranges = (each.partition("/") for each in accepted(accept))
+    ranges = (each.partition("/") for each in parse_accept(accept))
     return any(kind in ("application", "*") and rest.rpartition("+")[2] in ("json", "*") for kind, _, rest in ranges)
 
 

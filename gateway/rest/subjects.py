@@ -53,7 +53,7 @@ class Subjects:
         known = self._chosen.get(choice)
         if known is not None and self._clock() < known[0]:
             return known[1]
-        found = self._asked(choice)
+        found = self._query_registry(choice)
         chosen = ResolvedSchema(found.subject, found.version, found.id, found.schema_type)
         if choice.schema_id or choice.definition or (choice.version or 0) > 0:
             weight = LEAST_WEIGHT + len(choice.definition.schema if choice.definition else "")
@@ -69,7 +69,7 @@ class Subjects:
                 raise
             raise SerializationError(f"the registry has no schema {schema_id_in(data)}") from None
 
-    def _asked(self, choice: SchemaSelector) -> Version:
+    def _query_registry(self, choice: SchemaSelector) -> Version:
         definition = choice.definition if choice.schema_id is None else self._registry.definition(choice.schema_id)
         subject = choice.subject or self._subject(choice, definition)
         if definition is None:

@@ -91,14 +91,16 @@ class _Comparison:
         if reader is writer:
             return []
         if not (reader.name and writer.name):
-            return (yield from self._unnamed(reader, writer, place))[:MAX_INCOMPATIBILITIES]
+            return (yield from self._compare_unnamed(reader, writer, place))[:MAX_INCOMPATIBILITIES]
         if (reader, writer) not in self._results:
             # A recursive pair is compatible unless another of its parts is not.
             self._results[reader, writer] = []
-            self._results[reader, writer] = (yield from self._named(reader, writer, place))[:MAX_INCOMPATIBILITIES]
+            self._results[reader, writer] = (yield from self._compare_named(reader, writer, place))[
+                :MAX_INCOMPATIBILITIES
+            ]
         return self._results[reader, writer]
 
-    def _unnamed(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
+    def _compare_unnamed(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         faults: list[_Fault] = []
         if writer.kind == "union":
             for index, branch in enumerate(writer.members):
@@ -143,7 +145,7 @@ class _Comparison:
         keys = (f"name {writer.short_name}", f"alias {writer.name}") if writer.name else (writer.kind,)
         return [branch for key in keys for branch in self._branches[union].get(key, ())]
 
-    def _named(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
+    def _compare_named(self, reader: Type, writer: Type, place: _Location) -> Walk[list[_Fault]]:
         if reader.kind != writer.kind:
             return [self._mismatch(reader, writer, place)]
         self._budget.spend((len(reader.aliases) + len(writer.symbols)) // 16)

@@ -56,7 +56,7 @@ class Parser:
             return self._union(node, namespace, where)
         if not isinstance(node, dict):
             raise InvalidSchemaError(f"{where} has {shown(node)} in the place of a type.")
-        kind = _required(node, "type", str, where)
+        kind = _require(node, "type", str, where)
         if kind in PRIMITIVES:
             return Type(kind, _properties(node, _RESERVED))
         if kind in ("array", "map"):
@@ -65,7 +65,7 @@ class Parser:
                 raise InvalidSchemaError(f"{where} has the type {kind} without '{key}'.")
             return Type(kind, _properties(node, _RESERVED), members=(self._type(node[key], namespace, where),))
         if kind in ("record", "error", "enum", "fixed"):
-            return self._named(node, kind, namespace, where)
+            return self._parse_named(node, kind, namespace, where)
         return self._find(kind, namespace, where)
 
     def _find(self, name: str, namespace: str, where: _Where) -> Type:
@@ -91,10 +91,10 @@ class Parser:
             branches[key] = branch
         return Type("union", members=tuple(branches.values()))
 
-    def _named(self, node: dict[str, Any], kind: str, namespace: str, where: _Where) -> Type:
+    def _parse_named(self, node: dict[str, Any], kind: str, namespace: str, where: _Where) -> Type:
         if isinstance(node.get("namespace"), str):
             namespace = node["namespace"]
-        name = _full_name(_required(node, "name", str, where), namespace)
+        name = _full_name(_require(node, "name", str, where), namespace)
         # Schemas with a dash in their namespace were accepted for years.
         for part in name.split(".")[-1 if self._stored else 0 :]:
             self._check_name(part, where, "a type or namespace")
@@ -113,18 +113,18 @@ class Parser:
         if kind == "enum":
             self._add_symbols(named, node, where)
         elif kind == "fixed":
-            named.size = _required(node, "size", int, where)
+            named.size = _require(node, "size", int, where)
             if not 0 <= named.size < 2**31:
                 raise InvalidSchemaError(f"{where} has the size {shown(named.size)}.")
         else:
-            for each in _required(node, "fields", list, where):
+            for each in _require(node, "fields", list, where):
                 self._add_field(named, each)
         if first is not named:
             self._repeated.append((first, named))
         return first
 
     def _add_symbols(self, enum: Type, node: dict[str, Any], where: _Where) -> None:
-        for symbol in _required(node, "symbols", list, where):
+        for symbol in _require(node, "symbols", list, where):
             self._check_name(symbol, where, "a symbol")
             if symbol in enum.symbols:
                 raise InvalidSchemaError(f"{where} has the symbol {shown(symbol)} twice.")
@@ -230,7 +230,7 @@ def _full_name(name: str, namespace: str) -> str:
     return checked_name(f"{namespace}.{name}" if namespace and "." not in name else name.removeprefix("."))
 
 
-def _required(node: dict[str, Any], key: str, kind: type, where: _Where) -> Any:
+def _require(node: dict[str, Any], key: str, kind: type, where: _Where) -> Any:
     if key not in node:
         raise InvalidSchemaError(f"{where} has a definition without '{key}'.")
     if type(node[key]) is not kind:

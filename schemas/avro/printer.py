@@ -25,7 +25,7 @@ class _Printer:
 
     def type(self, type_: Type, namespace: str, depth: int) -> Any:
         if type_.name in self._known:
-            return _qualified(type_.name, namespace)
+            return _qualify(type_.name, namespace)
         if type_.kind in PRIMITIVES and not type_.properties:
             return type_.kind
         check_depth(depth, "schema")
@@ -55,7 +55,7 @@ class _Printer:
                 node["default"] = named.default_symbol
         node |= self._properties(named)
         if named.aliases:
-            node["aliases"] = [_qualified(each, named.namespace) for each in self._aliases(named.aliases)]
+            node["aliases"] = [_qualify(each, named.namespace) for each in self._aliases(named.aliases)]
         return node
 
     def _field(self, field: Field, namespace: str, depth: int) -> dict[str, Any]:
@@ -83,7 +83,7 @@ class _Printer:
         return {**dict.fromkeys(first), **with_sorted_keys(type_.properties)}
 
 
-def _qualified(name: str, namespace: str) -> str:
+def _qualify(name: str, namespace: str) -> str:
     own, _, short = name.rpartition(".")
     return short if own == namespace and short not in _KINDS else name
 

@@ -52,7 +52,7 @@ class _Encoder:
         if kind == "union":
             self._union(type_, value, depth)
         elif kind == "string" and isinstance(value, str):
-            self._sized(_encoded(value, "utf-8"))
+            self._write_sized(_encode_text(value, "utf-8"))
         elif kind in INTEGER_RANGES and (number := _integer(value)) is not None and number in INTEGER_RANGES[kind]:
             self._long(number)
         elif kind in _FLOATS and (_is_number(value) or value in _NON_FINITE):
@@ -68,7 +68,7 @@ class _Encoder:
                 raise MismatchError(f"is not a symbol of the {type_}", value)
             self._long(type_.symbols[value])
         elif kind in ("bytes", "fixed") and isinstance(value, str | bytes):
-            self._bytes(type_, value if isinstance(value, bytes) else _encoded(value, "latin-1"))
+            self._bytes(type_, value if isinstance(value, bytes) else _encode_text(value, "latin-1"))
         elif kind != "null" or value is not None:
             raise MismatchError(f"is not of type {type_}", value)
 
@@ -79,7 +79,7 @@ class _Encoder:
             number >>= 7
         self.out.append(number)
 
-    def _sized(self, data: bytes) -> None:
+    def _write_sized(self, data: bytes) -> None:
         # Defaults and attempts at branches can write one long string many times.
         self._budget.spend(len(data) // CHARACTERS_PER_PART)
         self._long(len(data))
@@ -93,7 +93,7 @@ class _Encoder:
 
     def _bytes(self, type_: Type, data: bytes) -> None:
         if type_.kind == "bytes":
-            self._sized(data)
+            self._write_sized(data)
         elif len(data) == type_.size:
             self._budget.spend(len(data) // CHARACTERS_PER_PART)
             self.out += data
@@ -132,7 +132,7 @@ class _Encoder:
         for key, value in values.items() if isinstance(values, dict) else enumerate(values):
             try:
                 if isinstance(values, dict):
-                    self._sized(_encoded(str(key), "utf-8"))
+                    self._write_sized(_encode_text(str(key), "utf-8"))
                 self.write(member, value, depth)
             except MismatchError as misfit:
                 raise misfit.at(key) from None
@@ -191,7 +191,7 @@ def _integer(value: Any) -> int | None:
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) <= 2**53 else None
 
 
-def _encoded(text: str, encoding: str) -> bytes:
+def _encode_text(text: str, encoding: str) -> bytes:
     try:
         return text.encode(encoding)
     except UnicodeEncodeError as error:

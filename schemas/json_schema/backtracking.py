@@ -44,7 +44,7 @@ def longest_text(tokens: Sequence[re.Match[str]]) -> float:
         elif token[0] == "|":
             branches.append([])
         elif token.lastgroup in ("least", "repeat") and branches[-1]:
-            branches[-1][-1] = _repeated(branches[-1][-1], token, captures)
+            branches[-1][-1] = _repeat(branches[-1][-1], token, captures)
         elif _LIKE_GROUPS.match(token[0]):
             branches[-1].append(_Part(points=1))
         else:
@@ -63,7 +63,7 @@ def _group(opening: str, branches: list[list[_Part]], captures: int) -> _Part:
     return _Part(points + (captures if opening == "(?>" else 0), width, rate)
 
 
-def _repeated(part: _Part, token: re.Match[str], captures: int) -> _Part:
+def _repeat(part: _Part, token: re.Match[str], captures: int) -> _Part:
     text = token[0]
     least = int(token["least"] or text.startswith("+"))
     # A possessive repetition is an atomic group.

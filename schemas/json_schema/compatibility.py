@@ -57,7 +57,7 @@ class _Comparison:
         self._budget = comparison_budget()
         self._shapes = Shapes(self._budget)
         self._matcher = Matcher()
-        # None while the comparison of the pair is under way.
+        # None while the pair is being compared.
         self._results: dict[tuple[Shape, Shape], list[Fault] | None] = {}
         self._assumed: set[tuple[Shape, Shape]] = set()
 
@@ -92,7 +92,7 @@ class _Comparison:
 
     def _shapes_differ(self, reader: Shape, writer: Shape) -> Faults:
         if reader.kind in COMBINED and writer.kind in COMBINED:
-            return (yield from self._combined(reader, writer))
+            return (yield from self._compare_combined(reader, writer))
         if reader.kind != writer.kind:
             return (yield from self._kinds_differ(reader, writer))
         faults: list[Fault] = []
@@ -123,7 +123,7 @@ class _Comparison:
             return []
         return [Fault("TYPE_CHANGED", "is {0} in {reader} and {1} in {writer}", (str(reader), str(writer)))]
 
-    def _combined(self, reader: Shape, writer: Shape) -> Faults:
+    def _compare_combined(self, reader: Shape, writer: Shape) -> Faults:
         read, written = len(reader.branches), len(writer.branches)
         if not (
             reader.kind in (writer.kind, "anyOf")
@@ -192,7 +192,7 @@ class _Comparison:
             if name in read and name in written:
                 faults += yield self._compare(read[name], written[name], step)
             elif name in written:
-                faults += yield from self._removed(written[name], reader, step)
+                faults += yield from self._check_removed(written[name], reader, step)
             else:
                 faults += yield from self._property_added(read[name], name in required, writer, step)
         faults += yield from self._dependencies(reader, writer)
@@ -210,11 +210,11 @@ class _Comparison:
             self._budget.spend()
             step = Step("items", index)
             if index >= len(read):
-                faults += yield from self._removed(written[index], reader, step)
+                faults += yield from self._check_removed(written[index], reader, step)
             elif index < len(written):
                 faults += yield self._compare(read[index], written[index], step)
             elif not _is_open(writer):
-                faults += yield from self._covered(read[index], writer, step)
+                faults += yield from self._check_covered(read[index], writer, step)
             elif not _is_empty(read[index]):
                 faults.append(Fault("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", _OPEN, ("additionalItems",)).under(step))
         faults += yield from self._others(reader, writer, "additionalItems")
@@ -232,13 +232,13 @@ class _Comparison:
             )
             fault = Fault(f"{kind}_ADDED_TO_OPEN_CONTENT_MODEL", _OPEN, ("additionalProperties",))
             return [] if _is_empty(schema) else [fault.under(step)]
-        faults = yield from self._covered(schema, writer, step)
+        faults = yield from self._check_covered(schema, writer, step)
         if needs_value:
             predicate = "is required in {reader} and has no default, but {writer} does not have it"
             faults.append(Fault("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", predicate).under(step))
         return faults
 
-    def _covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
+    def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
         """An added property or item must accept the values that the writer allowed in its place."""
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
@@ -248,7 +248,7 @@ class _Comparison:
             faults.append(Fault(error_type, predicate).under(step))
         return faults
 
-    def _removed(self, schema: Node, reader: Shape, step: Step) -> Faults:
+    def _check_removed(self, schema: Node, reader: Shape, step: Step) -> Faults:
         if _is_open(reader):
             return []
         now = self._schema_for_others(reader, step)

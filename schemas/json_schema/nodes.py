@@ -129,7 +129,7 @@ class Linker:
         root = self._node(self._document.top.root, self._document.top, ("#",))
         while self._queue:
             self._fill(*self._queue.pop())
-        self._check_circles()
+        self._check_cycles()
         return Graph(root, tuple(self._imports), self._dynamic)
 
     def _refuse(self, path: _Path, cause: str) -> None:
@@ -163,11 +163,11 @@ class Linker:
                 continue
             if keyword in _FORMS and not _FORMS[keyword][1](value):
                 self._refuse(path, f"has {shown(value)} as '{keyword}', which must be {_FORMS[keyword][0]}")
-            elif (linked := self._linked(keyword, value, resource, path)) is not None:
+            elif (linked := self._link_keyword(keyword, value, resource, path)) is not None:
                 node.keywords[keyword] = linked
         _modernize(node.keywords)
 
-    def _linked(self, keyword: str, value: Any, resource: Resource, path: _Path) -> Any:
+    def _link_keyword(self, keyword: str, value: Any, resource: Resource, path: _Path) -> Any:
         if keyword == "type":
             return (value,) if isinstance(value, str) else tuple(dict.fromkeys(value))
         if keyword == "patternProperties":
@@ -239,7 +239,7 @@ class Linker:
                 return resource
         return None
 
-    def _check_circles(self) -> None:
+    def _check_cycles(self) -> None:
         ending: set[Node] = set()
         for start in self._nodes.values():
             chain: set[Node] = set()

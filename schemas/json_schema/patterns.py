@@ -49,13 +49,13 @@ class Pattern:
         budget.spend(len(text))
         tokens = list(_TOKEN.finditer(text))
         try:
-            self.compiled: Any = regex.compile(_translated(tokens, budget), cache_pattern=False)
+            self.compiled: Any = regex.compile(_translate(tokens, budget), cache_pattern=False)
         except (regex.error, OverflowError, KeyError) as error:
             raise ValueError(getattr(error, "msg", "it cannot be compiled")) from None
         self.longest_text = longest_text(tokens)
 
 
-def _translated(tokens: list[re.Match[str]], budget: Budget) -> str:
+def _translate(tokens: list[re.Match[str]], budget: Budget) -> str:
     """Also charges the budget for repetitions."""
     pieces = []
     groups = [0]

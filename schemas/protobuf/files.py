@@ -16,7 +16,7 @@ _OWN_NAME = "default"
 
 def serialize_descriptor(unit: Unit, references: Mapping[str, Unit]) -> bytes:
     """Clients load each dependency that the descriptor names, so it names none that has no reference."""
-    return bytes(to_descriptor(unit, _OWN_NAME, list(_needed(unit, references))).SerializeToString())
+    return bytes(to_descriptor(unit, _OWN_NAME, list(_needed_files(unit, references))).SerializeToString())
 
 
 def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
@@ -25,7 +25,7 @@ def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
     seen = {_OWN_NAME}
 
     def visit(name: str, file: Unit) -> Walk[None]:
-        needed = _needed(file, references)
+        needed = _needed_files(file, references)
         for path, other in needed.items():
             if path not in seen:
                 seen.add(path)
@@ -36,6 +36,6 @@ def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
     return (to_descriptor(*each) for each in ordered)
 
 
-def _needed(unit: Unit, references: Mapping[str, Unit]) -> dict[str, Unit]:
+def _needed_files(unit: Unit, references: Mapping[str, Unit]) -> dict[str, Unit]:
     found = {path: references.get(path) or known(path.replace("/", ".")).get(path) for path in unit.needed()}
     return {path: other for path, other in found.items() if other and other is not unit}

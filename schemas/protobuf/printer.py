@@ -59,7 +59,7 @@ class _Printer:
         )
         head += f"package {scope};\n" if scope else ""
         imports = [
-            f"import {kind}{_quoted(name)};\n"
+            f"import {kind}{_quote(name)};\n"
             for kind, names in (("", file.imports), ("public ", file.public_imports))
             for name in (sorted(set(names)) if self._normalize else names)
         ]
@@ -70,7 +70,7 @@ class _Printer:
             self._extends(file, scope),
             (self._service(each, scope) for each in file.services),
         ]
-        return head + _joined(f"\n{text}" for text in map(_joined, sections) if text)
+        return head + _join(f"\n{text}" for text in map(_join, sections) if text)
 
     def _types(self, owner: Scope, scope: str) -> Iterable[str]:
         for message in owner.messages:
@@ -151,7 +151,7 @@ class _Printer:
 
     def _range(self, value: Range) -> str:
         if isinstance(value, str):
-            return _quoted(value)
+            return _quote(value)
         first, last = value
         if last is None or (self._normalize and first == last):
             return str(first)
@@ -205,30 +205,30 @@ def _value(value: Value) -> str:
     if isinstance(value, Word):
         return value.text
     if isinstance(value, str):
-        return _quoted(value)
+        return _quote(value)
     if isinstance(value, list):
         return _list([_value(each) for each in value], compact=False)
-    return "{\n" + _indented(",\n".join([f"{key}: {_value(each)}" for key, each in value.items()])) + "}"
+    return "{\n" + _indent(",\n".join([f"{key}: {_value(each)}" for key, each in value.items()])) + "}"
 
 
 def _list(texts: list[str], compact: bool) -> str:
-    return f"[{texts[0]}]" if compact and len(texts) == 1 else "[\n" + _indented(",\n".join(texts)) + "]"
+    return f"[{texts[0]}]" if compact and len(texts) == 1 else "[\n" + _indent(",\n".join(texts)) + "]"
 
 
-def _quoted(text: str) -> str:
+def _quote(text: str) -> str:
     return f'"{text.translate(_ESCAPED)}"'
 
 
 def _braces(head: str, *sections: Iterable[str]) -> str:
-    return f"{head} {{" + "".join([f"\n{_indented(text)}" for text in map(_joined, sections) if text]) + "}\n"
+    return f"{head} {{" + "".join([f"\n{_indent(text)}" for text in map(_join, sections) if text]) + "}\n"
 
 
-def _indented(text: str) -> str:
+def _indent(text: str) -> str:
     check_size(len(text), "canonical form of the schema")
     return "  " + text.removesuffix("\n").replace("\n", "\n  ") + "\n" if text else ""
 
 
-def _joined(texts: Iterable[str]) -> str:
+def _join(texts: Iterable[str]) -> str:
     """Qualified names can make the output much longer than the input, so its size is checked as it grows."""
     pieces = []
     size = 0
@@ -255,12 +255,12 @@ class OptionNormalizer:
             same = by_name.setdefault(declared.name, [])
             if same and declared.element.label != "repeated":
                 home = declared.name.rpartition(".")[0]
-                value = self._merged(same.pop().value, value, declared.element, declared.unit, home)
+                value = self._merge(same.pop().value, value, declared.element, declared.unit, home)
             same.append(Option(declared.name, value, is_custom=True))
         ordered = [option for name in sorted(by_name) for option in by_name[name]]
         return [option._replace(value=self._value(option.value, scope)) for option in ordered]
 
-    def _merged(self, first: Value, second: Value, field: Field | None, unit: Unit, scope: str) -> Value:
+    def _merge(self, first: Value, second: Value, field: Field | None, unit: Unit, scope: str) -> Value:
         if field is None or field.label == "repeated" or field.key_type:
             values = [each for value in (first, second) for each in (value if isinstance(value, list) else [value])]
             distinct = {repr(each): each for each in values}
@@ -275,7 +275,7 @@ class OptionNormalizer:
         merged = first | second
         self._budget.spend((len(merged) + len(fields)) // 4)
         for key in first.keys() & second.keys():
-            merged[key] = self._merged(first[key], second[key], fields.get(key), unit, scope)
+            merged[key] = self._merge(first[key], second[key], fields.get(key), unit, scope)
         return merged
 
     def _value(self, value: Value, scope: str, nested: bool = False) -> Value:

@@ -93,11 +93,11 @@ class Tokens:
             self.expected(what)
         pieces = []
         while self.kind == "string":
-            pieces.append(_ESCAPE.sub(_unescaped, self.take()[1:-1]))
+            pieces.append(_ESCAPE.sub(_unescape, self.take()[1:-1]))
         return "".join(pieces)
 
 
-def _unescaped(escape: re.Match[str]) -> str:
+def _unescape(escape: re.Match[str]) -> str:
     if escape[3]:
         return ESCAPES.get(escape[3], escape[3])
     return chr(int(escape[1], 16) if escape[1] else int(escape[2], 8))

@@ -33,8 +33,8 @@ class Rest:
                     return self._ask(address, method, path, body)
             except urllib.error.HTTPError as error:
                 text = error.read().decode()
-                is_passing = error.code == CONFLICT or LEADER_IS_GONE in text
-                if not is_passing or time.monotonic() > deadline:
+                is_retriable = error.code == CONFLICT or LEADER_IS_GONE in text
+                if not is_retriable or time.monotonic() > deadline:
                     raise AssertionError(f"{method} {path}: {error.code} {text}") from None
             except OSError as error:
                 assert time.monotonic() < deadline, f"{method} {path}: {error}"

@@ -78,12 +78,12 @@ def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> I
         if not name.isdecimal() or int(name) not in cluster.brokers:
             yield from remove_recursively(tree, f"{BROKERS}/{name}")
     for number, broker in cluster.brokers.items():
-        yield from _stamped(tree, f"{BROKERS}/{number}", _registration(broker, protocol), now_ms)
+        yield from _write_with_timestamp(tree, f"{BROKERS}/{number}", _registration(broker, protocol), now_ms)
     controller = _controller(cluster, tree)
     if controller is None:
         yield from remove_recursively(tree, CONTROLLER)
     else:
-        yield from _stamped(tree, CONTROLLER, {"version": 1, "brokerid": controller}, now_ms)
+        yield from _write_with_timestamp(tree, CONTROLLER, {"version": 1, "brokerid": controller}, now_ms)
 
 
 def _controller(cluster: Snapshot, tree: Tree) -> int | None:
@@ -109,7 +109,7 @@ def _registration(broker: Node, protocol: str) -> dict[str, Any]:
     }
 
 
-def _stamped(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Iterator[Change]:
+def _write_with_timestamp(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Iterator[Change]:
     """Yields the change of a znode that includes the time of its last change."""
     node = tree.get(path)
     if node is None or {**content(node.data), "timestamp": None} != {**value, "timestamp": None}:

@@ -40,7 +40,7 @@ _KINDS: Final = {"users": USER, "clients": CLIENT_ID, "ips": IP}
 QUOTA_TYPES: Final = frozenset(_KINDS)
 
 
-def seen(path: str) -> str:
+def seen_path(path: str) -> str:
     """Returns the path of a znode's copy."""
     return f"{SEEN}/{quote(path[1:], safe='')}"
 
@@ -63,14 +63,14 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
             continue  # It is deleted with the topic, or was written before it.
         if type_ == "brokers" and name.isdecimal() and int(name) not in cluster.brokers:
             continue  # Only a broker itself can report and change its settings, so they wait until it is back.
-        there, noted = read_config(tree, path), read_config(tree, seen(path))
+        there, noted = read_config(tree, path), read_config(tree, seen_path(path))
         known = cluster.configs.get(path)
         if known is None and type_ in QUOTA_TYPES and cluster.knows_quotas:
             known = {}
-        request = _altered(path, there, noted, known) if path in tree else None
+        request = _pending_changes(path, there, noted, known) if path in tree else None
         if request is not None:
             # A rejected change is also recorded as seen, and is then overwritten by the cluster's value.
-            note = _noted(tree, path, there)
+            note = _update_copy(tree, path, there)
             plan.requests.append(AdminRequest(request, if_done=note, if_refused=note))
             continue
         config = there if known is None else known
@@ -79,11 +79,11 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
             plan.changes += (change for folder in folders for change in create_if_missing(tree, folder))
             plan.changes += write_if_changed(tree, path, write_config(config))
             new |= {*folders, path}
-        plan.changes += _noted(tree, path, config)
+        plan.changes += _update_copy(tree, path, config)
     return plan
 
 
-def _altered(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
+def _pending_changes(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
     """Returns a tool's changes that the cluster does not have yet."""
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]
@@ -93,10 +93,14 @@ def _altered(path: str, there: Config, noted: Config, known: Config | None) -> A
     return Alter(path, changes, deletions) if changes or deletions else None
 
 
-def _noted(tree: Tree, path: str, config: Config) -> list[Change]:
+def _update_copy(tree: Tree, path: str, config: Config) -> list[Change]:
     """Returns the changes to the copy. A znode without settings, like those of most topics, has no copy."""
     return [
-        *(write_if_changed(tree, seen(path), write_config(config)) if config else remove_recursively(tree, seen(path)))
+        *(
+            write_if_changed(tree, seen_path(path), write_config(config))
+            if config
+            else remove_recursively(tree, seen_path(path))
+        )
     ]
 
 

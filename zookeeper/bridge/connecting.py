@@ -20,7 +20,7 @@ def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) 
     hosts, _, chroot = address.partition("/")
     chroot = chroot.strip("/")
     if chroot:
-        top = _started(hosts, address, login, session_s)
+        top = _start_client(hosts, address, login, session_s)
         try:
             top.ensure_path(f"/{chroot}")
         except NoAuthError as error:
@@ -31,10 +31,10 @@ def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) 
         finally:
             top.stop()
             top.close()
-    return _started(address, address, login, session_s)
+    return _start_client(address, address, login, session_s)
 
 
-def _started(where: str, address: str, login: Login, session_s: float) -> KazooClient:
+def _start_client(where: str, address: str, login: Login, session_s: float) -> KazooClient:
     client = new_client(where, login, session_s)
     try:
         client.start(timeout=CONNECT_S)

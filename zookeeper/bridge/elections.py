@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from protocol.ids import TopicPartition
-from zookeeper.bridge.configs import seen
+from zookeeper.bridge.configs import seen_path
 from zookeeper.bridge.plan import AdminRequest, Elect, Plan, Reassign, Snapshot
 from zookeeper.bridge.topics import is_replicas
 from zookeeper.bridge.tree import Tree, content, remove_recursively, write_if_changed
@@ -38,7 +38,7 @@ def plan_elections(cluster: Snapshot, tree: Tree) -> Plan:
 
 def plan_reassignments(cluster: Snapshot, tree: Tree) -> Plan:
     plan = Plan()
-    copy, node = seen(REASSIGNMENTS), tree.get(REASSIGNMENTS)
+    copy, node = seen_path(REASSIGNMENTS), tree.get(REASSIGNMENTS)
     if node is None:
         plan.changes += remove_recursively(tree, copy)
         return plan

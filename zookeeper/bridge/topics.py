@@ -22,7 +22,7 @@ from typing import Any, Final, TypeGuard
 from client.reassignments import Reassignment
 from client.topics import Partition, Topic
 from protocol.ids import TopicPartition, uuid_to_string
-from zookeeper.bridge.configs import read_config, seen
+from zookeeper.bridge.configs import read_config, seen_path
 from zookeeper.bridge.plan import AddPartitions, AdminRequest, CreateTopic, DeleteTopic, Plan, Snapshot
 from zookeeper.bridge.tree import Node, Tree, content, create_if_missing, remove_recursively, write_if_changed
 from zookeeper.migration.kazoo_client import Change
@@ -148,5 +148,5 @@ def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
     """Yields the removal of a topic's znodes. Its own comes last: while it exists, the others are known to be
     leftovers."""
     config = f"{TOPIC_CONFIGS}/{name}"
-    for path in (config, seen(config), topic_path(name)):
+    for path in (config, seen_path(config), topic_path(name)):
         yield from remove_recursively(tree, path)

@@ -51,7 +51,7 @@ class Tree:
         self._nodes[path] = node
 
     def remove(self, path: str) -> None:
-        """Removes a node, if it is there, and all below it."""
+        """Removes a znode, if it exists, with its subtree."""
         for name in [*self.children(path)]:
             self.remove(f"{path}/{name}")
         if self._nodes.pop(path, None) is not None:
@@ -93,7 +93,7 @@ def create_if_missing(tree: Tree, path: str) -> Iterator[Change]:
 
 
 def remove_recursively(tree: Tree, path: str) -> Iterator[Change]:
-    """Yields the changes that remove a node, if it is there, after all that is below it."""
+    """Yields the deletions of a znode, if it exists, children first."""
     for name in tree.children(path):
         yield from remove_recursively(tree, f"{path}/{name}")
     node = tree.get(path)

@@ -89,9 +89,9 @@ class ZooKeeperConnection:
             if token not in tokens:
                 self._shown = None
             asked = [client.get_async(self._path(each), watch=self._on_change) for each in tokens if each != token]
-            others = [_decoded(each[0], Presence) for each in map(_wait_for_result, asked) if each is not None]
+            others = [_decode(each[0], Presence) for each in map(_wait_for_result, asked) if each is not None]
             self._version = None if found is None else found[1].version
-            return View(found and _decoded(found[0], Roster), others, *self._occupant(client))
+            return View(found and _decode(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
         """A bridge writes its marker first and removes it last, so the marker is read before and after its other
@@ -221,7 +221,7 @@ def _wait_for_result(asked: Any) -> Any:
         return None
 
 
-def _decoded(data: bytes | None, kind: type[Any]) -> Any:
+def _decode(data: bytes | None, kind: type[Any]) -> Any:
     try:
         return msgspec.json.decode(data or b"", type=kind)
     except msgspec.DecodeError as error:

@@ -115,7 +115,7 @@ class RosterSync:
         return is_settled or time.monotonic() - self._began_s > HURRY_S
 
     async def _follow(self, view: View) -> None:
-        own = self._standing(view)
+        own = self._node_state(view)
         match step := next_action(own, view):
             case Stop():
                 raise StartupError(f"ZooKeeper at {self._link.access.address}: {step.reason}")
@@ -137,7 +137,7 @@ class RosterSync:
             case _:
                 pass  # Another node has changed the roster, and its watch has fired.
 
-    def _standing(self, view: View) -> NodeState:
+    def _node_state(self, view: View) -> NodeState:
         quorum = self._node.quorum
         raft = quorum.raft
         return NodeState(

@@ -58,23 +58,23 @@ def next_action(own: NodeState, view: View) -> Step:
         return (
             StandAside(why_not_beside(view))
             if is_taken(view, cluster_id)
-            else KeepRoster(_updated(own, view, _restored(own)))
+            else KeepRoster(_update_roster(own, view, _restore_roster(own)))
         )
     if roster.cluster_id != cluster_id:
         return _beside_other(own, view, roster)
     if own.presence.directory in roster.abandoned:
         return Stop(why_abandoned())
-    roster = _updated(own, view, roster)
+    roster = _update_roster(own, view, roster)
     lost = _lost_majority(own, view, roster)
     abandoned = tuple(dict.fromkeys([*roster.abandoned, *lost.values()]))[-ABANDONED_MAX:]
     return KeepRoster(replace(roster, abandoned=abandoned), lost)
 
 
-def _restored(own: NodeState) -> Roster:
+def _restore_roster(own: NodeState) -> Roster:
     return replace(own.known, voters=own.voters or own.known.voters)
 
 
-def _updated(own: NodeState, view: View, roster: Roster) -> Roster:
+def _update_roster(own: NodeState, view: View, roster: Roster) -> Roster:
     if own.voters and (own.presence.leads or not roster.voters):
         roster = replace(roster, voters=own.voters)
     roster = replace(roster, highest_id=max(roster.highest_id, own.highest_id))
@@ -86,7 +86,7 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
     ours = own.known
     is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
     if is_mistake and own.presence.leads:
-        return KeepRoster(_updated(own, view, replace(_restored(own), replaces=theirs.cluster_id)))
+        return KeepRoster(_update_roster(own, view, replace(_restore_roster(own), replaces=theirs.cluster_id)))
     reason = why_not_here(ours.cluster_id, theirs)
     may_return = is_mistake and own.leaderless_s < LEADERLESS_S
     return Stop(reason) if theirs.replaces == ours.cluster_id and not may_return else StandAside(reason)

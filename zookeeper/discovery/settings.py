@@ -58,12 +58,12 @@ class OldSettings:
         self._broker = broker = _with_inter_broker_listener(broker_of("", "", {**texts, "broker.id": "0"}))
         self._name = self._name or free_listener_name([broker])
         name = (broker.settings.get(INTER_BROKER) or broker.inter_broker_protocol).upper()
-        self.listener = _named(broker.listeners, name) or broker.listeners[0]
+        self.listener = _find_endpoint(broker.listeners, name) or broker.listeners[0]
         """The inter-broker listener."""
-        self.advertised = _named(broker.advertised, name) or self.listener
-        self.own_controller = _named(broker.listeners, self._name)
+        self.advertised = _find_endpoint(broker.advertised, name) or self.listener
+        self.own_controller = _find_endpoint(broker.listeners, self._name)
         """The controller's listener, if the settings name one."""
-        self.own_advertised = _named(broker.advertised, self._name)
+        self.own_advertised = _find_endpoint(broker.advertised, self._name)
         self.ports = {each.port for each in broker.listeners}
         if self.listener.security_protocol.startswith("SASL") and mechanism_of(broker).startswith("SCRAM"):
             raise ConfigError(
@@ -121,7 +121,7 @@ def _find_controller_listener(texts: Mapping[str, str]) -> str:
     return name if name in opened and len(opened) > 1 and name != inter_broker.upper() else ""
 
 
-def _named(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
+def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
     return next((each for each in endpoints if each.listener_name == name), None)
 
 

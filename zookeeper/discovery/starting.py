@@ -54,19 +54,19 @@ Decision: TypeAlias = FoundCluster | JoinCluster | Wait | Refuse
 
 
 def decide(own: StartingNode, view: View) -> Decision:
-    own = own._replace(presence=named(own, view))
+    own = own._replace(presence=with_assigned_id(own, view))
     if own.presence.cluster_id is not None:
         return _with_data(own, view)
     # A bridge's znodes look like Kafka's metadata if its marker has been removed.
     if view.has_kafka and not any(each.is_running and each.cluster_id == view.shown_id for each in view.others):
         return Refuse(why_not_beside(view))
-    objection = _about_namesakes(own, view)
+    objection = _check_duplicate_id(own, view)
     if objection is not None:
         return objection
     return _without_roster(own, view) if view.roster is None else _with_roster(own, view, view.roster)
 
 
-def named(own: StartingNode, view: View) -> Presence:
+def with_assigned_id(own: StartingNode, view: View) -> Presence:
     """Returns the presence with the id that the roster has given to this disk, or earlier to this address."""
     if own.presence.node_id is not None or view.roster is None:
         return own.presence
@@ -115,10 +115,10 @@ def _with_data(own: StartingNode, view: View) -> Decision:
         return Refuse(why_not_here(cluster_id, roster))
     if own.presence.directory in roster.abandoned:
         return Refuse(why_abandoned())
-    return _about_namesakes(own, view) or _joined(own, view, roster)
+    return _check_duplicate_id(own, view) or _join_cluster(own, view, roster)
 
 
-def _about_namesakes(own: StartingNode, view: View) -> Wait | Refuse | None:
+def _check_duplicate_id(own: StartingNode, view: View) -> Wait | Refuse | None:
     me = own.presence
     for other in view.others:
         # The same directory means this node's previous process, since two processes cannot lock it.
@@ -142,7 +142,7 @@ def _without_roster(own: StartingNode, view: View) -> Decision:
         return Wait("nodes with data to write their cluster to ZooKeeper again")
     if view.shown_id is not None:
         return Refuse(why_not_beside(view), delays=1)
-    return _founded(own, view, None)
+    return _found_cluster(own, view, None)
 
 
 def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
@@ -151,7 +151,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
         return FoundCluster(me.node_id, roster, delays=0)  # The response to its own write was lost.
     with_data = [each for each in view.others if each.cluster_id == roster.cluster_id]
     if any(each.leads and me.token in each.seen for each in with_data):
-        return _joined(own, view, roster)
+        return _join_cluster(own, view, roster)
     everyone = [me, *view.others]
     missing = roster.voters.keys() - lost_voters(roster.voters, everyone).keys()
     if not roster.voters or (missing and not _may_be_unnamed(missing, roster, everyone)):
@@ -163,7 +163,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
             f"the end of node {running}. All voters of cluster {roster.cluster_id} have lost their disks: bring these "
             "back, or stop the other nodes, and a new cluster begins"
         )
-    return _founded(own, view, roster)._replace(delays=UNNAMED_DELAYS if missing else 1)
+    return _found_cluster(own, view, roster)._replace(delays=UNNAMED_DELAYS if missing else 1)
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
@@ -175,13 +175,13 @@ def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) 
     return voters <= generated - set(present) and present.count(None) >= len(voters)
 
 
-def _founded(own: StartingNode, view: View, old: Roster | None) -> FoundCluster:
+def _found_cluster(own: StartingNode, view: View, old: Roster | None) -> FoundCluster:
     new = replace(own.known, replaces=old and old.cluster_id, highest_id=-1 if old is None else old.highest_id)
-    node_id, roster = _joined(own, view, new)
+    node_id, roster = _join_cluster(own, view, new)
     return FoundCluster(node_id, replace(roster, voters={node_id: own.presence.directory}))
 
 
-def _joined(own: StartingNode, view: View, roster: Roster) -> JoinCluster:
+def _join_cluster(own: StartingNode, view: View, roster: Roster) -> JoinCluster:
     node_id = own.presence.node_id
     if node_id is None:
         node_id = max(own.first_id, roster.highest_id + 1, *(each + 1 for each in view.present if each is not None))

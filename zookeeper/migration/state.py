@@ -42,7 +42,7 @@ def is_claimed_with(tree: Tree, content: bytes) -> bool:
 
 
 def check_stopped(tree: Tree) -> None:
-    """Raises MigrationError if brokers run, or if another migration is under way."""
+    """Raises MigrationError if brokers are running, or another migration is in progress."""
     refuse_other_migration(tree)
     problem = problem_with_running(tree)
     if problem is not None:

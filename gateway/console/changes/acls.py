@@ -52,12 +52,12 @@ def create(context: RequestContext) -> str:
 
 
 def one_acl(context: RequestContext) -> Mapping[str, Any]:
-    return {"acl": _named(context)}
+    return {"acl": _find_acl(context)}
 
 
 def delete(context: RequestContext) -> str:
     """Removes the operations that are ticked, and no others."""
-    acl = _named(context)
+    acl = _find_acl(context)
     gone = [each for each in acl.entries if context.fields[f"may-{each.operation.value}"]]
     if not gone:
         raise ClientError("Tick the operations to remove")
@@ -66,7 +66,7 @@ def delete(context: RequestContext) -> str:
     return LIST
 
 
-def _named(context: RequestContext) -> AclGroup:
+def _find_acl(context: RequestContext) -> AclGroup:
     for acl in acls_in(context.client):
         if all(context.fields[key] == text for key, text in acl.fields.items()):
             return acl

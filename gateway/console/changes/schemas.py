@@ -23,7 +23,7 @@ def draft(context: RequestContext) -> Mapping[str, Any]:
     found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
     if "check" in fields:
         try:
-            return found | _checked(registry, _subject(fields), _definition(fields))
+            return found | _check_schema(registry, _subject(fields), _definition(fields))
         except ClientError as error:
             return found | {"faults": [str(error)]}
     if fields["subject"] and "schema" not in fields:
@@ -34,7 +34,7 @@ def draft(context: RequestContext) -> Mapping[str, Any]:
     return found
 
 
-def _checked(registry: Registry, subject: str, definition: Definition) -> dict[str, Any]:
+def _check_schema(registry: Registry, subject: str, definition: Definition) -> dict[str, Any]:
     try:
         latest = registry.version(subject)
     except RegistryRefusedError as error:

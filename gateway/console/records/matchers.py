@@ -59,9 +59,9 @@ class Expression:
     """Finds a regular expression with RE2, which takes linear time for every pattern."""
 
     def __init__(self, pattern: str) -> None:
-        self._exact = _compiled(pattern)
+        self._exact = _compile(pattern)
         # In a batch a value is surrounded by other bytes, so anchors such as `^` must match everywhere.
-        self._loose = _compiled(_PIECE.sub(lambda found: "(?:)" if found["place"] else found[0], pattern))
+        self._loose = _compile(_PIECE.sub(lambda found: "(?:)" if found["place"] else found[0], pattern))
 
     def may_be_in(self, payload: bytes) -> bool:
         return self._loose.search(payload) is not None
@@ -86,7 +86,7 @@ def _re2() -> Any:
     return re2
 
 
-def _compiled(pattern: str) -> Any:
+def _compile(pattern: str) -> Any:
     re2 = _re2()
     if re2 is None:
         raise ClientError(f"Regular expressions need a package: `{install_command('google-re2')}`")
@@ -120,7 +120,7 @@ class Field:
             raise ClientError(f"{wanted!r} is not a number, and {self._sign} compares numbers")
         is_literal = self._sign in ("=", "==") and self._number is None
         needed = [self._wanted] * is_literal + [name for name in self._path if not name.isdecimal()][-1:]
-        self._decode, self._pick, self._rest = _picking(self._path)
+        self._decode, self._pick, self._rest = _field_decoder(self._path)
         self._order = _ORDERS.get(self._sign)
         self._needed = [each.encode() for each in needed if _is_plain(each)]
 
@@ -148,7 +148,7 @@ class Field:
         return msgspec.json.encode(found).decode() == self._wanted
 
 
-def _picking(path: list[str]) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], list[str]]:
+def _field_decoder(path: list[str]) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], list[str]]:
     """Returns a decoder that skips all fields beside the path's first names, a function that takes the value of these
     from its result, and the rest of the path."""
     names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), path[:DEPTH_MAX]))

@@ -68,7 +68,7 @@ def steps(
     A range ends early when `take` wants no more of it. Raises ClientError.
     """
     scan = _Scan(topic, parts, search, take)
-    reader = Reader(client, FETCH_CONFIG, tell=scan.note_error)
+    reader = Reader(client, FETCH_CONFIG, on_error=scan.note_error)
     try:
         yield from scan.run(reader)
     finally:

@@ -62,7 +62,7 @@ def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False
     beginning, is_cut = data[:limit], len(data) > limit
     text = _text(beginning, is_cut=is_cut)
     if text is None:
-        return Preview("binary", _spread(beginning) if is_spread else _escaped(beginning), len(data), is_cut)
+        return Preview("binary", _hex_dump(beginning) if is_spread else _escape(beginning), len(data), is_cut)
     if is_spread and not is_cut and text[:1] in ("{", "["):
         try:
             return Preview("json", escape_lines(msgspec.json.format(text, indent=2)), len(data))
@@ -82,12 +82,12 @@ def _text(data: bytes, *, is_cut: bool) -> str | None:
     return None if "\0" in text else text
 
 
-def _escaped(data: bytes) -> str:
+def _escape(data: bytes) -> str:
     """Escapes the unprintable bytes, as in \\x00\\x00orders."""
     return "".join(chr(each) if 32 <= each < 127 else f"\\x{each:02x}" for each in data)
 
 
-def _spread(data: bytes) -> str:
+def _hex_dump(data: bytes) -> str:
     """Returns a hex dump: 16 bytes per line, with the printable ones beside them."""
     lines = []
     for at in range(0, len(data), 16):

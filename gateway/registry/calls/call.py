@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from gateway.http.api import ApiError, Request, decoded
+from gateway.http.api import ApiError, Request, decode_json
 from gateway.registry.state import errors
 from gateway.registry.state.drafts import RegisterSchemaRequest
 from gateway.registry.state.lookup import LATEST
@@ -60,7 +60,7 @@ class Call:
         text = self.request.names["version"].strip()
         if text.lower() in ("latest", "-1"):
             return LATEST
-        if (number := _whole(text)) is None or number == 0:
+        if (number := _parse_int(text)) is None or number == 0:
             raise ApiError(
                 errors.INVALID_VERSION,
                 f"The specified version '{text}' is not a valid version id. "
@@ -71,9 +71,9 @@ class Call:
     @property
     def id(self) -> int:
         text = self.request.names["id"]
-        if (id := _whole(text)) is not None:
+        if (id := _parse_int(text)) is not None:
             return id
-        raise errors.no_schema(text) if _whole(text.removeprefix("-")) else ApiError(404, "HTTP 404 Not Found")
+        raise errors.no_schema(text) if _parse_int(text.removeprefix("-")) else ApiError(404, "HTTP 404 Not Found")
 
     @property
     def with_deleted(self) -> bool:
@@ -88,7 +88,7 @@ class Call:
         return takes_new_fields(self.request)
 
     def schema_request(self) -> RegisterSchemaRequest:
-        return decoded(self.body, RegisterSchemaRequest)
+        return decode_json(self.body, RegisterSchemaRequest)
 
     def page(self, items: Iterable[T], usual_limit: int | None = None) -> list[T]:
         offset, limit = self.request.number("offset", 0), self.request.number("limit", -1)
@@ -127,6 +127,6 @@ class Call:
         return {**fields, "deleted": version.deleted} if self.takes_new_fields else fields
 
 
-def _whole(text: str) -> int | None:
+def _parse_int(text: str) -> int | None:
     is_number = text.isascii() and text.isdigit() and len(text) <= len(str(NUMBER_MAX))
     return int(text) if is_number and int(text) <= NUMBER_MAX else None

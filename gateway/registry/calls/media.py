@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from gateway.http.api import ApiError, Request
-from gateway.http.media import accepted, media_type, not_acceptable
+from gateway.http.media import media_type, not_acceptable, parse_accept
 
 GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
@@ -28,7 +28,7 @@ def check_media(request: Request) -> None:
 
 @lru_cache(16)
 def _given(accept: str) -> str | None:
-    for wanted in accepted(accept):
+    for wanted in parse_accept(accept):
         if wanted in GIVEN:
             return wanted
         if wanted == "application/*" or wanted.startswith("*/"):

@@ -19,13 +19,13 @@ _OWN_FIELDS: Final = ("tenant", "createTs")
 """Association records have these fields, but responses do not."""
 
 
-def _found(call: Call) -> Version:
+def _find_version(call: Call) -> Version:
     subject = within(call.context, call.request.text("subject") or "")
     return by_id(call.state, call.id, call.state.behind_alias(subject))
 
 
 def schema(call: Call) -> dict[str, Any]:
-    version = _found(call)
+    version = _find_version(call)
     fields = call.content_of(version)
     if call.takes_new_fields and call.request.text("subject"):
         fields = {"subject": version.subject, "version": version.version, **fields}
@@ -37,11 +37,11 @@ def schema(call: Call) -> dict[str, Any]:
 
 
 def text(call: Call) -> Response:
-    return Response(200, call.text_of(_found(call)).encode())
+    return Response(200, call.text_of(_find_version(call)).encode())
 
 
 def _uses(call: Call) -> list[tuple[str, int]]:
-    found = _found(call)
+    found = _find_version(call)
     uses = call.state.uses(context_of(found.subject), found.id)
     with_deleted = call.with_deleted
     return [(subject, each.version) for subject in uses for each in uses[subject] if with_deleted or not each.deleted]
@@ -75,7 +75,7 @@ def types(call: Call) -> list[str]:
 
 def listing(call: Call) -> list[dict[str, Any]]:
     rule_type = call.request.text("ruleType")
-    found = _listed(call)
+    found = _list_versions(call)
     if rule_type:
         found = (
             each for each in found if each.rule_set and any(rule.type == rule_type for rule in each.rule_set.rules())
@@ -90,7 +90,7 @@ def listing(call: Call) -> list[dict[str, Any]]:
     ]
 
 
-def _listed(call: Call) -> Iterator[Version]:
+def _list_versions(call: Call) -> Iterator[Version]:
     with_deleted, is_latest_only = call.with_deleted, call.request.flag("latestOnly")
     for subject in subjects_with(call.state, within(call.context, call.request.text("subjectPrefix") or "")):
         found = list(call.state.newest_first(subject, with_deleted))

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from gateway.http.api import ApiError, decoded
+from gateway.http.api import ApiError, decode_json
 from gateway.registry.calls.call import Call
 from gateway.registry.state import configs, errors
 from gateway.registry.state.records import Config, Mode, Outcome
@@ -26,7 +26,7 @@ def config(call: Call) -> Config:
 
 
 def set_config(call: Call) -> Outcome[dict[str, Any]]:
-    fields = decoded(call.body, dict[str, Any])
+    fields = decode_json(call.body, dict[str, Any])
     if _LEVEL_IN_CHANGES in fields:
         fields[_LEVEL] = fields.pop(_LEVEL_IN_CHANGES)
     stored, changes = configs.set_config(call.state, call.scope, fields)
@@ -49,7 +49,7 @@ def mode(call: Call) -> Mode:
 
 
 def set_mode(call: Call) -> Outcome[Mode]:
-    wanted = decoded(call.body, Mode).mode
+    wanted = decode_json(call.body, Mode).mode
     stored, changes = configs.set_mode(call.state, call.scope, wanted, call.request.flag("force"))
     return Outcome(Mode(mode=stored), changes)
 

@@ -90,7 +90,7 @@ def delete_subject(call: Call) -> Outcome[list[int]]:
 
 def check(call: Call) -> dict[str, Any]:
     state, is_verbose = call.state, call.request.flag("verbose")
-    earlier, schema_request = _compared(call), call.schema_request()
+    earlier, schema_request = _versions_to_compare(call), call.schema_request()
     try:
         draft = drafts.Draft(state, call.subject, schema_request, call.normalizes, is_new=True)
         failure = registration.check_compatibility(state, draft, draft.inheriting(), earlier)
@@ -102,7 +102,7 @@ def check(call: Call) -> dict[str, Any]:
     return {"is_compatible": not messages, "messages": messages} if is_verbose else {"is_compatible": not messages}
 
 
-def _compared(call: Call) -> list[Version]:
+def _versions_to_compare(call: Call) -> list[Version]:
     if "version" not in call.request.names:
         return list(call.state.newest_first(call.subject))
     found = numbered(call.state, call.subject, call.number)

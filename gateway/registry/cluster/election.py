@@ -25,7 +25,7 @@ from gateway.registry.cluster.election_protocol import (
     PROTOCOL,
     PROTOCOL_TYPE,
     Identity,
-    assigned,
+    assign_leader,
     identity_in,
     leader_in,
 )
@@ -109,7 +109,7 @@ class Election:
         members = self._membership.join()
         began_s = time.monotonic()
         self._elected = None  # Another member may learn in a moment that it leads.
-        assignment = self._membership.sync(assigned(members))
+        assignment = self._membership.sync(assign_leader(members))
         self._is_joined = True
         leader = leader_in(assignment)
         logger.info("the leader of the registries is %r", leader.url)
@@ -138,7 +138,7 @@ class Election:
         if code == ErrorCode.FENCED_INSTANCE_ID:
             self._report(f"another registry has the address {self.own.url}: give each its own host.name")
             return self._session_s
-        if isinstance(error, RefusedError) and error.is_passing:
+        if isinstance(error, RefusedError) and error.is_retriable:
             self.problem = str(error)
         elif code not in _JOIN_AGAIN:
             self._report(str(error))

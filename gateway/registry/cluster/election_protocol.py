@@ -58,7 +58,7 @@ def identity_in(metadata: bytes) -> Identity | None:
         return None
 
 
-def assigned(members: Mapping[str, bytes]) -> dict[str, bytes]:
+def assign_leader(members: Mapping[str, bytes]) -> dict[str, bytes]:
     """Returns the assignment of each member, for the metadata of each."""
     known = {member: identity for member, data in members.items() if (identity := identity_in(data)) is not None}
     eligible = [member for member, identity in known.items() if identity.master_eligibility]

@@ -71,7 +71,7 @@ class SchemasTopic:
         if described.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             self._create()
         self._place = None
-        _, topic_id = self._repeating(self._located)
+        _, topic_id = self._retry(self._locate)
         if not self._options.skips_validation:
             self._check(len(self._describe().partitions))
         return self._client.view().cluster_id, topic_id
@@ -89,7 +89,7 @@ class SchemasTopic:
 
     def end(self) -> int:
         """Returns the offset after the last committed record, retrying through a leader election."""
-        return self._repeating(self.offset)
+        return self._retry(self.offset)
 
     def fetch(self, offset: int) -> Fetched:
         """Returns the batches from an offset on, and waits a while for the first. It is one attempt."""
@@ -126,9 +126,9 @@ class SchemasTopic:
             check(written.error_code, written.error_message, "write", topic=self._options.topic)
             return written.base_offset
 
-        return self._repeating(lambda: self._at_leader(attempt))
+        return self._retry(lambda: self._at_leader(attempt))
 
-    def _repeating(self, attempt: Callable[[], T]) -> T:
+    def _retry(self, attempt: Callable[[], T]) -> T:
         def once() -> T:
             try:
                 return attempt()
@@ -141,12 +141,12 @@ class SchemasTopic:
 
     def _at_leader(self, attempt: Callable[[int, Uuid], T]) -> T:
         try:
-            return attempt(*self._located())
+            return attempt(*self._locate())
         except ClientError:
             self._place = None
             raise
 
-    def _located(self) -> tuple[int, Uuid]:
+    def _locate(self) -> tuple[int, Uuid]:
         if self._place is None:
             described = self._describe()
             check(described.error_code, operation="read", topic=self._options.topic)
@@ -180,9 +180,9 @@ class SchemasTopic:
             raise UnsuitableTopicError(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
         resource = Resource(TOPIC, name)
         try:
-            entries = self._repeating(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
+            entries = self._retry(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
         except RefusedError as error:
-            if error.right is None:
+            if error.missing_permission is None:
                 raise
             logger.warning("%s of %s is not checked, and must be compact: %s", _POLICY, name, error)
             return

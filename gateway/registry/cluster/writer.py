@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 from client.errors import UnreachableError
 from gateway.registry.cluster.store import ReadPosition, Store
 from gateway.registry.cluster.topic import SchemasTopic
-from gateway.registry.state.records import NOOP, Key, Outcome, TopicRecord, spelled
+from gateway.registry.state.records import NOOP, Key, Outcome, TopicRecord, encode_key
 from gateway.registry.state.state import State
 from protocol.records.record import Record, increment_sequence
 
@@ -25,7 +25,7 @@ T = TypeVar("T")
 BATCH_BYTES: Final = 256 << 10
 """A larger change has several batches, so that it fits the topic's `max.message.bytes`."""
 PAUSE_S: Final = 0.01
-_NOOP: Final = spelled(Key(keytype=NOOP))
+_NOOP: Final = encode_key(Key(keytype=NOOP))
 
 
 class NotLeaderError(Exception):

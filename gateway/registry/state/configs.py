@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from gateway.http.api import ApiError
 from gateway.registry.state import errors
 from gateway.registry.state.contracts import check_rules
-from gateway.registry.state.deletion import check_unreferenced, check_writable, erasing
+from gateway.registry.state.deletion import check_unreferenced, check_writable, erase_records
 from gateway.registry.state.records import CONFIG, MODE, Config, Mode, Outcome, TopicRecord, change, scope_key
 from gateway.registry.state.state import READONLY_OVERRIDE, READWRITE, State
 from gateway.registry.state.subjects import ABOVE_CONTEXTS, check_scope, context_of, split
@@ -78,11 +78,11 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
     if mode == FORWARD and scope != ABOVE_CONTEXTS:
         raise ApiError(errors.INVALID_MODE, f"Only the scope {ABOVE_CONTEXTS} can have the mode {FORWARD}")
     begins_import = mode == IMPORT and state.mode_in(scope) != IMPORT and not is_forced
-    changes = _clearing(state, scope) if begins_import else []
+    changes = _clear_records(state, scope) if begins_import else []
     return Outcome(mode, [*changes, change(scope_key(MODE, scope), Mode(subject=scope or None, mode=mode))])
 
 
-def _clearing(state: State, scope: str) -> list[TopicRecord]:
+def _clear_records(state: State, scope: str) -> list[TopicRecord]:
     """Returns the records that make room for an import. Tombstones do it, since Karapace ignores CLEAR_SUBJECT."""
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):
@@ -90,7 +90,7 @@ def _clearing(state: State, scope: str) -> list[TopicRecord]:
             errors.NOT_PERMITTED, "Cannot import since found existing subjects: delete them, or add force=true"
         )
     check_unreferenced(state, versions, with_deleted=True)
-    return erasing(state, versions)
+    return erase_records(state, versions)
 
 
 def delete_mode(state: State, scope: str, is_recursive: bool) -> Outcome[str | None]:

@@ -103,9 +103,9 @@ class RuleSet(Json):
     def below(self, other: RuleSet) -> RuleSet:
         """Returns both together. A rule of `other` replaces the one with its name."""
         return RuleSet(
-            _replaced(self.migration_rules or [], other.migration_rules or []),
-            _replaced(self.domain_rules or [], other.domain_rules or []),
-            _replaced(self.encoding_rules or [], other.encoding_rules or []),
+            _merge_rules(self.migration_rules or [], other.migration_rules or []),
+            _merge_rules(self.domain_rules or [], other.domain_rules or []),
+            _merge_rules(self.encoding_rules or [], other.encoding_rules or []),
             other.enable_at or self.enable_at,
         )
 
@@ -115,7 +115,7 @@ class RuleSet(Json):
         yield self.enable_at or ""
 
 
-def _replaced(old: list[Rule], new: list[Rule]) -> list[Rule]:
+def _merge_rules(old: list[Rule], new: list[Rule]) -> list[Rule]:
     names = {rule.name for rule in new}
     return [rule for rule in old if rule.name not in names] + new
 
@@ -123,7 +123,7 @@ def _replaced(old: list[Rule], new: list[Rule]) -> list[Rule]:
 C = TypeVar("C", Metadata, RuleSet)
 
 
-def layered(*layers: C | None) -> C | None:
+def merge_layers(*layers: C | None) -> C | None:
     """Returns all layers together. A later one wins."""
     merged = None
     for layer in layers:

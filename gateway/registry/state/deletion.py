@@ -52,7 +52,7 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
                 )
 
 
-def erasing(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
+def erase_records(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
     """Returns the records that remove versions for good, the newest first, since it may refer to an older one."""
     if not versions:
         return []
@@ -74,7 +74,9 @@ def delete_version(state: State, subject: str, number: int, is_permanent: bool) 
     if not version.deleted:
         raise ApiError(errors.VERSION_NOT_SOFT_DELETED, f"{name} {_SOFT_FIRST}")
     is_last = len(state.subjects[subject]) == 1
-    return Outcome(version.version, erasing(state, [version]) + (_without_settings(state, subject) if is_last else []))
+    return Outcome(
+        version.version, erase_records(state, [version]) + (_without_settings(state, subject) if is_last else [])
+    )
 
 
 def delete_subject(state: State, subject: str, is_permanent: bool) -> Outcome[list[int]]:
@@ -92,7 +94,9 @@ def delete_subject(state: State, subject: str, is_permanent: bool) -> Outcome[li
         return Outcome([each.version for each in live], [deletion])
     if live:
         raise ApiError(errors.SUBJECT_NOT_SOFT_DELETED, f"Subject '{subject}' {_SOFT_FIRST}")
-    return Outcome([each.version for each in versions], erasing(state, versions) + _without_settings(state, subject))
+    return Outcome(
+        [each.version for each in versions], erase_records(state, versions) + _without_settings(state, subject)
+    )
 
 
 def delete_context(state: State, context: str) -> Outcome[None]:

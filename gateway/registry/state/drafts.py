@@ -13,7 +13,7 @@ from gateway.registry.state.contracts import (
     Json,
     Metadata,
     RuleSet,
-    layered,
+    merge_layers,
     property_of,
     without_version,
 )
@@ -62,7 +62,7 @@ class Draft:
             version=0,
             id=0,
             schema_type=(request.schema_type or "").strip().upper(),
-            references=_resolved(state, subject, request.references or [], is_new),
+            references=_resolve_references(state, subject, request.references or [], is_new),
             metadata=request.metadata,
             rule_set=request.rule_set,
             schema=request.schema or "",
@@ -82,8 +82,8 @@ class Draft:
         rule_set = before.rule_set if own.rule_set is None else own.rule_set
         return replace(
             own,
-            metadata=layered(config.default_metadata, metadata, config.override_metadata),
-            rule_set=layered(config.default_rule_set, rule_set, config.override_rule_set),
+            metadata=merge_layers(config.default_metadata, metadata, config.override_metadata),
+            rule_set=merge_layers(config.default_rule_set, rule_set, config.override_rule_set),
         )
 
     def same(self, version: Version, with_deleted: bool = False) -> Iterator[Version]:
@@ -154,7 +154,7 @@ def look_up(
     raise missing(state, subject, with_deleted, no_schema())
 
 
-def _resolved(state: State, subject: str, references: list[Reference], is_new: bool) -> tuple[Reference, ...]:
+def _resolve_references(state: State, subject: str, references: list[Reference], is_new: bool) -> tuple[Reference, ...]:
     """Returns the references with a number in place of -1, which stands for the latest version."""
     check_references(len(references))
     resolved = []

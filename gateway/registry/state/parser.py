@@ -55,7 +55,7 @@ class Parser:
         kept = self._kept.get(key)
         if kept is not None and (kept.is_checked or not is_new):
             return kept.schema
-        referred = self._referred(version)
+        referred = self._dependencies(version)
         parsed: dict[tuple[str, int], Schema] = {}
         for each in referred:
             known = self._kept.get(_key(each))
@@ -92,7 +92,7 @@ class Parser:
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept = Cache(KEPT_CHARACTERS_MAX)
 
-    def _referred(self, root: Version) -> list[Version]:
+    def _dependencies(self, root: Version) -> list[Version]:
         """Returns the versions that a schema needs, each after those that it needs itself."""
         done: dict[tuple[str, int], Version] = {}
         path: dict[tuple[str, int], tuple[Version, Iterator[tuple[str, int]]]] = {}

@@ -152,10 +152,10 @@ def context_key(context: str) -> Key:
     return Key(keytype=CONTEXT, tenant=TENANT, context=context)
 
 
-def spelled(key: Key) -> bytes:
+def encode_key(key: Key) -> bytes:
     """Returns the bytes that Confluent's registry writes for this key."""
     return msgspec.json.encode(msgspec.structs.replace(key, magic=int(key.keytype == SCHEMA)))
 
 
 def change(key: Key, value: Json | dict[str, Any]) -> TopicRecord:
-    return TopicRecord(spelled(key), msgspec.json.encode(value))
+    return TopicRecord(encode_key(key), msgspec.json.encode(value))

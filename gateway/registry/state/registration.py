@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from gateway.http.api import ApiError
 from gateway.registry.state import errors
 from gateway.registry.state.configs import FORWARD, IMPORT, level_named
-from gateway.registry.state.contracts import VERSION_PROPERTY, Metadata, check_rules, layered, property_of
+from gateway.registry.state.contracts import VERSION_PROPERTY, Metadata, check_rules, merge_layers, property_of
 from gateway.registry.state.deletion import check_writable
 from gateway.registry.state.drafts import Draft, RegisterSchemaRequest, lenient_draft
 from gateway.registry.state.errors import invalid_schema
@@ -55,7 +55,7 @@ def registered(state: State, subject: str, request: RegisterSchemaRequest, norma
     latest = state.latest(subject)
     if latest is None:
         return None
-    draft = lenient_draft(state, subject, _completed(request, latest), normalizes)
+    draft = lenient_draft(state, subject, _complete_request(request, latest), normalizes)
     config = draft.config
     has_layers = (
         config.default_metadata or config.override_metadata or config.default_rule_set or config.override_rule_set
@@ -75,8 +75,8 @@ def register(state: State, subject: str, request: RegisterSchemaRequest, normali
     if known is not None:
         return Outcome(known)
     imports = _check_mode(state, subject, request)
-    draft = Draft(state, subject, _completed(request, state.latest(subject)), normalizes, is_new=not imports)
-    new = _numbered(state, draft.version if imports else draft.inheriting(), request, imports)
+    draft = Draft(state, subject, _complete_request(request, state.latest(subject)), normalizes, is_new=not imports)
+    new = _assign_version(state, draft.version if imports else draft.inheriting(), request, imports)
     if not imports and (failure := check_compatibility(state, draft, new, state.newest_first(subject))) is not None:
         raise ApiError(
             errors.INCOMPATIBLE,
@@ -85,7 +85,14 @@ def register(state: State, subject: str, request: RegisterSchemaRequest, normali
         )
     new = replace(new, id=_id_for(state, draft, new, _id_of(request)))
     # The new record comes first, so that readers know the id at every moment.
-    return Outcome(new, [*_opening(state, context_of(subject)), change(schema_key(new), new), *_superseded(state, new)])
+    return Outcome(
+        new,
+        [
+            *_new_context_records(state, context_of(subject)),
+            change(schema_key(new), new),
+            *_superseded_tombstones(state, new),
+        ],
+    )
 
 
 def check_compatibility(
@@ -124,7 +131,7 @@ def _check_request(subject: str, request: RegisterSchemaRequest) -> None:
         raise ApiError(errors.NOT_PERMITTED, "This registry does not edit tags: write them into the schema itself")
 
 
-def _completed(request: RegisterSchemaRequest, latest: Version | None) -> RegisterSchemaRequest:
+def _complete_request(request: RegisterSchemaRequest, latest: Version | None) -> RegisterSchemaRequest:
     """A request without a schema changes only the contract of the latest version."""
     if latest is None or not request.is_empty or (request.metadata is None and request.rule_set is None):
         return request
@@ -153,7 +160,7 @@ def _check_mode(state: State, subject: str, request: RegisterSchemaRequest) -> b
     return imports
 
 
-def _numbered(state: State, new: Version, request: RegisterSchemaRequest, imports: bool) -> Version:
+def _assign_version(state: State, new: Version, request: RegisterSchemaRequest, imports: bool) -> Version:
     last = state.latest(new.subject, with_deleted=True)
     following = 1 if last is None else last.version + 1
     number = request.version if request.version is not None and request.version > 0 else following
@@ -166,7 +173,7 @@ def _numbered(state: State, new: Version, request: RegisterSchemaRequest, import
     elif number != following:
         raise errors.invalid_schema(f"Version is not one more than previous version: the next one is {following}.")
     elif request.version or property_of(new.metadata, VERSION_PROPERTY) is not None:
-        new = replace(new, metadata=layered(new.metadata, Metadata(properties={VERSION_PROPERTY: number})))
+        new = replace(new, metadata=merge_layers(new.metadata, Metadata(properties={VERSION_PROPERTY: number})))
     return replace(new, version=number)
 
 
@@ -183,13 +190,13 @@ def _id_for(state: State, draft: Draft, new: Version, wanted: int | None) -> int
     return id
 
 
-def _opening(state: State, context: str) -> list[TopicRecord]:
+def _new_context_records(state: State, context: str) -> list[TopicRecord]:
     if context == DEFAULT_CONTEXT or context in state.recorded_contexts:
         return []
     return [change(context_key(context), {"tenant": TENANT, "context": context})]
 
 
-def _superseded(state: State, new: Version) -> list[TopicRecord]:
+def _superseded_tombstones(state: State, new: Version) -> list[TopicRecord]:
     """Returns tombstones for earlier, soft-deleted versions with the same id, unless a schema refers to them."""
     versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
     old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))
@@ -204,8 +211,8 @@ def breaches(schema: Schema, new: Version, latest: Version | None) -> list[str]:
     for name in schema.field_names:
         if name.startswith(RESERVED_PREFIX):
             raise invalid_schema(f"The name of the field {shown(name)} begins with {RESERVED_PREFIX}.")
-    reserved = _reserved(new)
-    given_up = set() if latest is None else _reserved(latest) - reserved
+    reserved = _reserved_names(new)
+    given_up = set() if latest is None else _reserved_names(latest) - reserved
     used = reserved.intersection(schema.field_names)
     return [
         *(f"The new schema no longer has {shown(name)} in {RESERVED_PROPERTY}." for name in sorted(given_up)),
@@ -213,6 +220,6 @@ def breaches(schema: Schema, new: Version, latest: Version | None) -> list[str]:
     ][:MAX_INCOMPATIBILITIES]
 
 
-def _reserved(version: Version) -> set[str]:
+def _reserved_names(version: Version) -> set[str]:
     names = str(property_of(version.metadata, RESERVED_PROPERTY) or "")
     return {each.strip() for each in names.split(",")} - {""}

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from gateway.registry.state import records
 from gateway.registry.state.parser import Parser
-from gateway.registry.state.records import Config, Deletion, HighestIds, Key, Mode, TopicRecord, Version, spelled
+from gateway.registry.state.records import Config, Deletion, HighestIds, Key, Mode, TopicRecord, Version, encode_key
 from gateway.registry.state.subjects import (
     ABOVE_CONTEXTS,
     DEFAULT_CONTEXT,
@@ -119,7 +119,7 @@ class State:
         """Returns the records that remove these keys, in each spelling that the topic has."""
         return [
             TopicRecord(spelling, None)
-            for key in map(spelled, keys)
+            for key in map(encode_key, keys)
             for spelling in (key, *sorted(self._spellings.get(key, ())))
         ]
 
@@ -137,7 +137,7 @@ class State:
             problem = self._apply(key, raw_key or b"", value or None)
         except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
             return f"it cannot be read: {error}"
-        if raw_key and raw_key != (usual := spelled(key)):
+        if raw_key and raw_key != (usual := encode_key(key)):
             if value is not None:
                 self._spellings.setdefault(usual, set()).add(raw_key)
             elif usual in self._spellings:
@@ -165,9 +165,9 @@ class State:
             case records.CONTEXT:
                 self.recorded_contexts.discard(key.context or DEFAULT_CONTEXT)
             case records.ASSOC if value is not None:
-                self.associations[spelled(key)] = decode(value, type=dict[str, Any])
+                self.associations[encode_key(key)] = decode(value, type=dict[str, Any])
             case records.ASSOC:
-                self.associations.pop(spelled(key), None)
+                self.associations.pop(encode_key(key), None)
             case records.DELETE_SUBJECT if value is not None:
                 self._soft_delete(decode(value, type=Deletion))
             case records.CLEAR_SUBJECT if value is not None:

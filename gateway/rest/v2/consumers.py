@@ -17,7 +17,7 @@ from client.consumer.consumer import Consumer, ConsumerSettings
 from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST
-from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decoded
+from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decode_json
 from gateway.rest import errors
 from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.formats import BINARY, FORMATS, SCHEMA_TYPES
@@ -68,7 +68,7 @@ class _Partition(Body):
 
     @property
     def place(self) -> TopicPartition:
-        return TopicPartition(_checked(self.topic), self.partition)
+        return TopicPartition(_check_topic(self.topic), self.partition)
 
 
 class _Offset(_Partition):
@@ -126,7 +126,7 @@ class ConsumerCalls:
 
     async def _create(self, request: Request) -> dict[str, str]:
         caller, body = await self._callers.of(request), await request.body()
-        fields = decoded(body, _Creation) if body.strip() else _Creation()
+        fields = decode_json(body, _Creation) if body.strip() else _Creation()
         name = InstanceKey(
             caller.owner, request.names["group"], fields.name or fields.id or f"rest-consumer-{uuid.uuid4()}"
         )
@@ -134,7 +134,7 @@ class ConsumerCalls:
             problem = f"The names of a group and of a consumer can have {NAME_CHARACTERS_MAX} characters"
             raise ApiError(errors.INVALID_CONSUMER_CONFIG, problem)
         try:
-            settings, reading = self._consumer_settings(name.group, fields), self._reading(fields)
+            settings, reading = self._consumer_settings(name.group, fields), self._poll_settings(fields)
         except ClientError as error:
             raise ApiError(errors.INVALID_CONSUMER_CONFIG, f"Invalid consumer configuration: {error}") from None
         if reading.format in SCHEMA_TYPES:
@@ -157,7 +157,7 @@ class ConsumerCalls:
             defaults.heartbeat_interval_ms / 1000,
         )
 
-    def _reading(self, fields: _Creation) -> PollSettings:
+    def _poll_settings(self, fields: _Creation) -> PollSettings:
         return PollSettings(
             word("format", fields.format or BINARY, {each: each for each in FORMATS}),
             _first(fields.timeout_ms, fields.other_timeout_ms, self._settings.request_timeout_ms),
@@ -189,18 +189,18 @@ def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Insta
     return handle
 
 
-def _checked(topic: str) -> str:
+def _check_topic(topic: str) -> str:
     if problem := topic_name_problem(topic):
         raise ApiError(errors.UNPROCESSABLE, problem)
     return topic
 
 
 def _subscribe(body: bytes) -> Job:
-    fields = decoded(body, _Subscription)
+    fields = decode_json(body, _Subscription)
     if fields.topic_pattern is None:
         if fields.topics is None:
             raise ApiError(errors.UNPROCESSABLE, "A subscription needs topics or topic_pattern")
-        topics = list(map(_checked, fields.topics))
+        topics = list(map(_check_topic, fields.topics))
         return lambda consumer: consumer.subscribe(topics)
     if fields.topics:
         raise ApiError(errors.ILLEGAL_STATE, "A subscription has either topics or topic_pattern")
@@ -212,7 +212,7 @@ def _subscribe(body: bytes) -> Job:
 
 
 def _places(body: bytes) -> list[TopicPartition]:
-    return [each.place for each in decoded(body, _Partitions).partitions]
+    return [each.place for each in decode_json(body, _Partitions).partitions]
 
 
 def _assign(body: bytes) -> Job:
@@ -225,7 +225,7 @@ def _assignment(consumer: Consumer) -> dict[str, Any]:
 
 
 def _seek(body: bytes) -> Job:
-    fields = decoded(body, _Positions)
+    fields = decode_json(body, _Positions)
     offsets = {each.place: each.offset for each in fields.offsets or ()}
     times = {each.place: milliseconds_of(each.timestamp) for each in fields.timestamps or ()}
     if min(offsets.values(), default=0) < 0:
@@ -240,7 +240,7 @@ def _seek_to(place: int, body: bytes) -> Job:
 
 def _commit(body: bytes) -> Job:
     """The body names the last record that was handled, and the group stores the offset after it."""
-    given = decoded(body, _Offsets).offsets if body.strip() else None
+    given = decode_json(body, _Offsets).offsets if body.strip() else None
     offsets = None if given is None else {each.place: each.offset + 1 for each in given}
     metadata = {each.place: each.metadata for each in given or () if each.metadata}
 
@@ -251,7 +251,7 @@ def _commit(body: bytes) -> Job:
     return commit
 
 
-def _committed(body: bytes) -> Job:
+def _get_offsets(body: bytes) -> Job:
     wanted = _places(body) if body.strip() else None
 
     def ask(consumer: Consumer) -> dict[str, Any]:
@@ -277,5 +277,5 @@ _JOBS: Final[tuple[tuple[str, str, Callable[[bytes], Job]], ...]] = (
     ("POST", "/positions/beginning", lambda body: _seek_to(EARLIEST, body)),
     ("POST", "/positions/end", lambda body: _seek_to(LATEST, body)),
     ("POST", "/offsets", _commit),
-    ("GET", "/offsets", _committed),
+    ("GET", "/offsets", _get_offsets),
 )

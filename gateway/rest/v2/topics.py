@@ -55,11 +55,11 @@ def _topic(call: Call) -> dict[str, Any]:
     topic = topic_of(call)
     (entries,) = describe_configs(call.client, [Resource(TOPIC, topic.name)]).values()
     configs = {each.name: each.value for each in entries}
-    return {"name": topic.name, "configs": configs, "partitions": list(map(_described, topic.partitions))}
+    return {"name": topic.name, "configs": configs, "partitions": list(map(_describe_partition, topic.partitions))}
 
 
 def _partitions(call: Call) -> list[dict[str, Any]]:
-    return list(map(_described, topic_of(call).partitions))
+    return list(map(_describe_partition, topic_of(call).partitions))
 
 
 def _offsets(call: Call) -> dict[str, int]:
@@ -67,7 +67,7 @@ def _offsets(call: Call) -> dict[str, int]:
     return {"beginning_offset": start, "end_offset": end}
 
 
-def _described(partition: Partition) -> dict[str, Any]:
+def _describe_partition(partition: Partition) -> dict[str, Any]:
     replicas = [
         {"broker": each, "leader": each == partition.leader, "in_sync": each in partition.isr}
         for each in partition.replicas
@@ -82,6 +82,6 @@ CALLS: Final[tuple[tuple[str, str, Callable[[Call], Any]], ...]] = (
     ("GET", "/topics", _topics),
     ("GET", "/topics/{topic}", _topic),
     ("GET", "/topics/{topic}/partitions", _partitions),
-    ("GET", "/topics/{topic}/partitions/{partition}", lambda call: _described(partition_of(call))),
+    ("GET", "/topics/{topic}/partitions/{partition}", lambda call: _describe_partition(partition_of(call))),
     ("GET", "/topics/{topic}/partitions/{partition}/offsets", _offsets),
 )

@@ -32,7 +32,7 @@ def _word(kind: type[E], fields: Mapping[str, str], name: str) -> E:
     return kind[text]
 
 
-def _parsed(fields: Mapping[str, str]) -> tuple[Pattern, Entry]:
+def _parse_acl(fields: Mapping[str, str]) -> tuple[Pattern, Entry]:
     """A missing name becomes empty, or None for the resource."""
     resource_type, pattern_type = (
         _word(ResourceType, fields, "resource_type"),
@@ -55,8 +55,8 @@ def _query(call: Call) -> dict[str, str]:
     return {name: text for name in (*_WORDS, *_NAMES) if (text := call.request.text(name))}
 
 
-def _matching(call: Call) -> Iterator[tuple[Pattern, Entry]]:
-    pattern, wanted = _parsed(_query(call))
+def _find_matching(call: Call) -> Iterator[tuple[Pattern, Entry]]:
+    pattern, wanted = _parse_acl(_query(call))
     for found, entries in sorted(describe_acls(call.client, pattern).items()):
         for entry in sorted(entries):
             if all(asked in ("", ANY, given) for asked, given in zip(wanted, entry, strict=True)):
@@ -78,13 +78,13 @@ def _acl(cluster: Cluster, pattern: Pattern, entry: Entry) -> Resource:
 
 
 def _search(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    return (_acl(cluster, *each) for each in _matching(call))
+    return (_acl(cluster, *each) for each in _find_matching(call))
 
 
 def _create(call: Call, acls: list[dict[str, str]]) -> Response:
     for fields in acls:
         _require(fields, (*_WORDS, *_NAMES))
-    parsed = list(map(_parsed, acls))
+    parsed = list(map(_parse_acl, acls))
     for pattern, entry in parsed:
         if ANY in (pattern.type, pattern.pattern, *entry) or pattern.pattern is PatternType.MATCH:
             raise ApiError(BAD_REQUEST, "ANY and MATCH are for searches, and no ACL can have them")
@@ -95,7 +95,7 @@ def _create(call: Call, acls: list[dict[str, str]]) -> Response:
 
 def _delete(call: Call, cluster: Cluster) -> Resource:
     _require(_query(call), _WORDS)  # A forgotten query must not delete all ACLs.
-    found = list(_matching(call))
+    found = list(_find_matching(call))
     for pattern, entry in found:
         delete_acls(call.client, pattern, [entry])
     return {"data": [_acl(cluster, *each) for each in found]}

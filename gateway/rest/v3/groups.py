@@ -18,7 +18,7 @@ from protocol.errors import ErrorCode
 GROUPS: Final = "consumer-groups"
 
 
-def _found(call: Call, name: str) -> Group | None:
+def _find_group(call: Call, name: str) -> Group | None:
     try:
         group = describe_group(call.client, name)
     except RefusedError as error:
@@ -28,8 +28,8 @@ def _found(call: Call, name: str) -> Group | None:
     return None if group.state == DEAD else group
 
 
-def _named(call: Call) -> Group:
-    group = _found(call, call.name("group"))
+def _group_in_path(call: Call) -> Group:
+    group = _find_group(call, call.name("group"))
     if group is None:
         raise ApiError(NOT_FOUND, f"Consumer group {call.name('group')} could not be found.")
     return group
@@ -53,12 +53,12 @@ def _group(cluster: Cluster, group: Group) -> Resource:
 
 
 def _groups(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    found = (_found(call, each.id) for each in list_groups(call.client))
+    found = (_find_group(call, each.id) for each in list_groups(call.client))
     return (_group(cluster, group) for group in found if group is not None)
 
 
 def _consumers(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    group = _named(call)
+    group = _group_in_path(call)
     for member in group.members:
         path = (GROUPS, group.id, "consumers", member.id)
         yield cluster.resource(
@@ -73,7 +73,7 @@ def _consumers(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 
 def _assignments(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    group, consumer = _named(call), call.name("consumer")
+    group, consumer = _group_in_path(call), call.name("consumer")
     member = next((each for each in group.members if each.id == consumer), None)
     if member is None:
         raise ApiError(NOT_FOUND, f"Consumer {consumer} could not be found.")
@@ -92,7 +92,7 @@ def _assignments(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 def _lags(call: Call, cluster: Cluster) -> list[Resource]:
     """Returns the partitions in which the group has an offset, from the largest lag down."""
-    group = _named(call)
+    group = _group_in_path(call)
     lags = [
         cluster.resource(
             "ConsumerLag",
@@ -136,7 +136,7 @@ _ASSIGNMENTS: Final = f"{_GROUP}/consumers/{{consumer}}/assignments"
 _PARTITION: Final = "/{topic}/partitions/{partition}"
 CALLS: Final[tuple[tuple[str, str, Handler], ...]] = (
     ("GET", "/consumer-groups", listed("ConsumerGroup", _groups)),
-    ("GET", _GROUP, lambda call, cluster: _group(cluster, _named(call))),
+    ("GET", _GROUP, lambda call, cluster: _group(cluster, _group_in_path(call))),
     ("GET", f"{_GROUP}/consumers", listed("Consumer", _consumers)),
     ("GET", f"{_GROUP}/consumers/{{consumer}}", one_of(_consumers, consumer_id="consumer")),
     ("GET", _ASSIGNMENTS, listed("ConsumerAssignment", _assignments)),

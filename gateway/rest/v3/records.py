@@ -19,7 +19,7 @@ from client.producer import NewRecord, Outcome, RecordMetadata
 from client.schemas.errors import SerializationError
 from client.schemas.registry import Definition
 from client.schemas.serde import value_of
-from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decoded
+from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decode_json
 from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.errors import BAD_REQUEST, TOO_LARGE, UNPROCESSABLE, to_api_error_v3
 from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
@@ -129,7 +129,7 @@ class _Stream:
 
     def write(self, objects: Sequence[bytes]) -> bytes:
         self._chosen.clear()
-        converted = list(map(self._converted, objects))
+        converted = list(map(self._convert, objects))
         outcomes = self._outcomes([each.record for each in converted if isinstance(each, _Converted)])
         return _lines(
             [
@@ -145,10 +145,10 @@ class _Stream:
         except ClientError as error:
             return iter([error] * len(records))
 
-    def _converted(self, data: bytes) -> _Converted | ApiError | ClientError:
+    def _convert(self, data: bytes) -> _Converted | ApiError | ClientError:
         fields: dict[str, Any] = {}
         try:
-            given = decoded(data, _Record)
+            given = decode_json(data, _Record)
             key, value = self._bytes("key", given.key, fields), self._bytes("value", given.value, fields)
             headers = [(each.name, each.value) for each in given.headers or ()]
             timestamp = None if given.timestamp is None else milliseconds_of(given.timestamp)

@@ -61,13 +61,13 @@ def _topic(cluster: Cluster, name: str, partitions: int, replicas: int, *, is_in
     )
 
 
-def _existing(cluster: Cluster, topic: Topic) -> Resource:
+def _existing_topic(cluster: Cluster, topic: Topic) -> Resource:
     replicas = len(topic.partitions[0].replicas) if topic.partitions else 0
     return _topic(cluster, topic.name, len(topic.partitions), replicas, is_internal=topic.is_internal)
 
 
 def _topics(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    return (_existing(cluster, topic) for topic in all_topics(call.client) if not topic.is_internal)
+    return (_existing_topic(cluster, topic) for topic in all_topics(call.client) if not topic.is_internal)
 
 
 def _create(call: Call, cluster: Cluster) -> Response:
@@ -92,7 +92,7 @@ def _grow(call: Call, cluster: Cluster) -> Resource:
     topic, count = topic_of(call), call.json(_Growth).partitions_count
     add_partitions(call.client, {topic.name: count})
     # The broker that is asked next may not know of the new partitions yet.
-    return _existing(cluster, topic) | {"partitions_count": count}
+    return _existing_topic(cluster, topic) | {"partitions_count": count}
 
 
 def _delete(call: Call, cluster: Cluster) -> Response:
@@ -113,7 +113,7 @@ def _partition(cluster: Cluster, topic: str, partition: Partition) -> Resource:
     )
 
 
-def _named(call: Call) -> Partition:
+def _partition_in_path(call: Call) -> Partition:
     return partition_of(call, NOT_FOUND)
 
 
@@ -143,7 +143,7 @@ def _replica(cluster: Cluster, topic: str, partition: Partition, broker_id: int)
 
 
 def _replicas(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    partition = _named(call)
+    partition = _partition_in_path(call)
     return (_replica(cluster, call.name("topic"), partition, each) for each in partition.replicas)
 
 
@@ -174,11 +174,11 @@ _PARTITION: Final = "/topics/{topic}/partitions/{partition}"
 CALLS: Final[tuple[tuple[str, str, Handler], ...]] = (
     ("GET", "/topics", listed("Topic", _topics)),
     ("POST", "/topics", _create),
-    ("GET", "/topics/{topic}", lambda call, cluster: _existing(cluster, topic_of(call))),
+    ("GET", "/topics/{topic}", lambda call, cluster: _existing_topic(cluster, topic_of(call))),
     ("PATCH", "/topics/{topic}", _grow),
     ("DELETE", "/topics/{topic}", _delete),
     ("GET", "/topics/{topic}/partitions", listed("Partition", _partitions)),
-    ("GET", _PARTITION, lambda call, cluster: _partition(cluster, call.name("topic"), _named(call))),
+    ("GET", _PARTITION, lambda call, cluster: _partition(cluster, call.name("topic"), _partition_in_path(call))),
     ("GET", f"{_PARTITION}/offset", _offsets),
     ("GET", f"{_PARTITION}/replicas", listed("Replica", _replicas)),
     ("GET", f"{_PARTITION}/replicas/{{broker}}", one_of(_replicas, broker_id="broker")),

@@ -185,7 +185,7 @@ def test_a_reader_in_the_rack_of_a_follower_reads_there(cluster: Cluster) -> Non
 def test_a_broker_that_goes_away_is_told_and_tried_again(cluster: Cluster) -> None:
     told: list[str] = []
     with Client([cluster.address]) as client:
-        reader = Reader(client, tell=told.append)
+        reader = Reader(client, on_error=told.append)
         reader.add({B: 0})
         read(reader, bool)
         answer, cluster.brokers[2].answer = cluster.brokers[2].answer, lambda request: None

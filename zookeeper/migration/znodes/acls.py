@@ -43,7 +43,7 @@ def read_acls(tree: Tree) -> Iterator[Acl]:
             for path, node in tree.below(f"{root}/{kind}"):
                 if node.data:
                     resource = path.removeprefix(f"{root}/{kind}/")
-                    yield from _acls_in(tree, path, _known(path, RESOURCE_TYPES, kind), resource, pattern)
+                    yield from _acls_in(tree, path, _look_up(path, RESOURCE_TYPES, kind), resource, pattern)
 
 
 def _acls_in(tree: Tree, path: str, kind: ResourceType, resource: str, pattern: PatternType) -> Iterator[Acl]:
@@ -57,12 +57,12 @@ def _acls_in(tree: Tree, path: str, kind: ResourceType, resource: str, pattern: 
             pattern_type=pattern,
             principal=text(path, entry, "principal"),
             host=text(path, entry, "host", "*"),
-            operation=_known(path, _OPERATIONS, text(path, entry, "operation")),
-            permission_type=_known(path, _PERMISSIONS, text(path, entry, "permissionType")),
+            operation=_look_up(path, _OPERATIONS, text(path, entry, "operation")),
+            permission_type=_look_up(path, _PERMISSIONS, text(path, entry, "permissionType")),
         )
 
 
-def _known(path: str, words: Mapping[str, E], word: str) -> E:
+def _look_up(path: str, words: Mapping[str, E], word: str) -> E:
     for name, value in words.items():
         if name.lower() == word.replace("_", "").lower():
             return value

@@ -49,7 +49,7 @@ def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict
         path = f"{BROKER_CONFIGS}/{name}"
         config = read_config(tree, path)
         for key in filter(_is_password, config):
-            config[key] = _decrypted(path, key, config[key], secrets.get(name))
+            config[key] = _decrypt_setting(path, key, config[key], secrets.get(name))
         found[ConfigResource(ResourceType.BROKER, "" if name == DEFAULT else name)] = config
     return {resource: config for resource, config in found.items() if config}
 
@@ -63,7 +63,7 @@ def _is_password(name: str) -> bool:
     return key is not None and key.is_sensitive
 
 
-def _decrypted(path: str, key: str, text: str, secret: str | None) -> str:
+def _decrypt_setting(path: str, key: str, text: str, secret: str | None) -> str:
     if secret is None:
         raise MigrationError(
             f"{path} has {key}, encrypted, and the broker's property file has no password.encoder.secret to read it"
@@ -101,7 +101,7 @@ def config_nodes(
             if name in own_keys:
                 continue
             if not is_topic and _is_password(name):
-                value = _encrypted(path, name, value, there.get(name), secrets.get(path.rpartition("/")[2]))
+                value = _encrypt_setting(path, name, value, there.get(name), secrets.get(path.rpartition("/")[2]))
             config[name] = value
         yield path, write_config(config)
 
@@ -117,7 +117,7 @@ def _is_known(name: str, *, is_topic: bool) -> bool:
     return name in TOPIC_KEYS if is_topic else find_broker_key(name) is not None
 
 
-def _encrypted(path: str, key: str, value: str, there: str | None, secret: str | None) -> str:
+def _encrypt_setting(path: str, key: str, value: str, there: str | None, secret: str | None) -> str:
     if secret is None:
         raise MigrationError(f"{key} of {path} is a password: the old brokers need a password.encoder.secret for it")
     if there is not None:

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from client.errors import ClientError
-from gateway.registry.cluster.election_protocol import assigned, identity_at, leader_in
+from gateway.registry.cluster.election_protocol import assign_leader, identity_at, leader_in
 
 
 def member(url: str, is_eligible: bool = True) -> bytes:
@@ -17,7 +17,7 @@ def member(url: str, is_eligible: bool = True) -> bytes:
 
 def test_the_eligible_member_with_the_smallest_url_leads() -> None:
     karapace = b'{"version":2,"karapace_version":"5","host":"b","port":81,"scheme":"http","master_eligibility":true}'
-    assignments = assigned({"1": member("http://c:1"), "2": karapace, "3": member("http://a", False), "4": b"?"})
+    assignments = assign_leader({"1": member("http://c:1"), "2": karapace, "3": member("http://a", False), "4": b"?"})
     assert list(assignments) == ["1", "2", "3", "4"]
     (assignment,) = set(assignments.values())
     assert json.loads(assignment) == {
@@ -32,8 +32,8 @@ def test_the_eligible_member_with_the_smallest_url_leads() -> None:
 @pytest.mark.parametrize(
     ("assignment", "words"),
     [
-        (assigned({"1": member("http://a"), "2": member("http://a:80")})["1"], "same address"),
-        (assigned({"1": member("http://a", False)})["1"], "leader.eligibility"),
+        (assign_leader({"1": member("http://a"), "2": member("http://a:80")})["1"], "same address"),
+        (assign_leader({"1": member("http://a", False)})["1"], "leader.eligibility"),
         (b'{"master":"1","master_identity":' + member("http://a", False) + b',"error":0}', "leader.eligibility"),
         (b"", "cannot be read"),
     ],
