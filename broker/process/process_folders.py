@@ -24,8 +24,8 @@ def problem_without_processes(config: NodeConfig, files: Files) -> str | None:
         node_ids = range(config.node_id, config.node_id + MAX_PROCESSES * NODE_IDS_APART, NODE_IDS_APART)
         count = sum(_is_formatted(files, folder_of(directory, node_id)) for node_id in node_ids)
         return (
-            f"{directory} holds the data of {count} node(s) that ran with --processes, each in a folder of its own: "
-            f"start with `--processes {count}` to go on with it, or choose another directory for a new node"
+            f"{directory} holds the data of {count} node(s) that ran with --processes, each in its own folder: "
+            f"start with `--processes {count}` to use it, or choose another directory for a new node"
         )
     return None
 
@@ -50,8 +50,8 @@ def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bo
         return None
     return "\n".join(
         [
-            f"{', '.join(moves)} holds the data of a node that ran without --processes, and beside it a new and empty "
-            f"cluster would begin. To go on with that data, move all of it into {', '.join(moves.values())} while the "
+            f"{', '.join(moves)} holds the data of a node that ran without --processes, and a new, empty cluster "
+            f"would start beside it. To keep that data, move all of it into {', '.join(moves.values())} while the "
             "node is stopped:",
             *(
                 _move(*map(shlex.quote, (directory, f"{directory}.moved", folder)))

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tools.acl_document import DOCUMENT, rights_document
+from tools.acl_document import DOCUMENT, acl_document
 
 
 def test_the_document_is_fresh() -> None:
-    assert DOCUMENT.read_text() == rights_document(), "stale: run `make docs`"
+    assert DOCUMENT.read_text() == acl_document(), "stale: run `make docs`"
