@@ -96,7 +96,7 @@ class LogDirectories:
             raise DirectoryError(f"a directory is named twice in log.dirs: {', '.join(paths)}")
         self.logs: dict[TopicPartition, Log] = {}
         self.future_logs: dict[TopicPartition, Log] = {}
-        self.namesakes: list[Log] = []
+        self.duplicate_logs: list[Log] = []
         """Logs with the same name as another log but a different topic id. One of the two was in an offline directory
         when its topic was deleted; the metadata will show which."""
         self.stray_directories: list[str] = []
@@ -207,8 +207,8 @@ class LogDirectories:
                     log.close_files()
                     log.fail(failure)
                     lost.append(topic_partition)
-        for log in [each for each in self.namesakes if each.log_dir == path]:
-            self.namesakes.remove(log)
+        for log in [each for each in self.duplicate_logs if each.log_dir == path]:
+            self.duplicate_logs.remove(log)
             log.close_files()
         self._check_any_online()
         return lost
@@ -318,7 +318,7 @@ class LogDirectories:
         if other is None:
             logs[topic_partition] = job.log
         elif logs is self.logs and are_of_two_topics(other.topic_id, job.log.topic_id):
-            self.namesakes.append(job.log)
+            self.duplicate_logs.append(job.log)
         else:
             raise DirectoryError(
                 f"{topic_partition} has two logs, {other.directory} and {job.log.directory}; remove one of them, "
@@ -364,7 +364,7 @@ class LogDirectories:
         return self.logs.get(topic_partition)
 
     def all_logs(self) -> list[Log]:
-        return [*self.logs.values(), *self.future_logs.values(), *self.namesakes]
+        return [*self.logs.values(), *self.future_logs.values(), *self.duplicate_logs]
 
     def begin_create(
         self,
@@ -441,19 +441,19 @@ class LogDirectories:
             return None
         return self._rename_aside(log, kind, now_ms)
 
-    def take_namesake(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
+    def take_duplicate_log(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
         """Switches to the log with this topic id, if there are two logs of the same name."""
-        for log in self.namesakes:
+        for log in self.duplicate_logs:
             if log.topic_partition == topic_partition and log.topic_id == topic_id:
-                self.namesakes.remove(log)
+                self.duplicate_logs.remove(log)
                 if (other := self.logs.get(topic_partition)) is not None:
-                    self.namesakes.append(other)
+                    self.duplicate_logs.append(other)
                 self.logs[topic_partition] = log
                 return
 
-    def mark_namesake_stray(self, now_ms: int) -> LogDirectory:
+    def mark_duplicate_stray(self, now_ms: int) -> LogDirectory:
         """Renames the last duplicate log as stray. Returns its log directory."""
-        return self._rename_aside(self.namesakes.pop(), DirectoryKind.STRAY, now_ms)
+        return self._rename_aside(self.duplicate_logs.pop(), DirectoryKind.STRAY, now_ms)
 
     def _rename_aside(self, log: Log, kind: DirectoryKind, now_ms: int) -> LogDirectory:
         topic_partition, directory = log.topic_partition, self.of(log)
@@ -471,7 +471,7 @@ class LogDirectories:
         directory.log_is_gone(topic_partition)
         return directory
 
-    def make_room_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
+    def rename_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
         """Renames a log whose future log has caught up, to free its name (KIP-113). It can be read as before, and must
         not grow any more. Returns a job that syncs this; `replace_with_future` follows, or `keep_current`.
 

@@ -87,7 +87,7 @@ class BrokerLifecycle:
         heartbeat_interval_s: float,
         registration_timeout_s: float,
         directory_failure_timeout_s: float,
-        on_directory_untold: Callable[[Uuid], None],
+        on_directory_unreported: Callable[[Uuid], None],
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
     ) -> None:
         """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
@@ -100,7 +100,7 @@ class BrokerLifecycle:
         self._heartbeat_interval_s = heartbeat_interval_s
         self._registration_timeout_s = registration_timeout_s
         self._directory_failure_timeout_s = directory_failure_timeout_s
-        self._on_directory_untold = on_directory_untold
+        self._on_directory_unreported = on_directory_unreported
         self._cordoned_directories = cordoned_directories
         self._state = BrokerState.NOT_RUNNING
         self._epoch = NO_EPOCH
@@ -237,7 +237,7 @@ class BrokerLifecycle:
         now_s = self._clock.monotonic()
         for directory in [directory for directory, deadline_s in self._unreported.items() if now_s >= deadline_s]:
             del self._unreported[directory]
-            self._on_directory_untold(directory)
+            self._on_directory_unreported(directory)
 
     def _on_registration_lost(self) -> None:
         """Lets a broker stop that was unregistered, or replaced by another process: it has nothing left to hand

@@ -26,7 +26,7 @@ SHORTEST_SLICE_S: Final = 0.0005
 STEPS_BETWEEN_CLOCK_READS: Final = 8
 
 
-def grouped(items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
+def group_by(items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
     """Returns the items by key, in their order."""
     groups: dict[K, list[T]] = {}
     for item in items:

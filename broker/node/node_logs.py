@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from broker.environment.environment import Environment
-from broker.environment.time_slicing import grouped, slices
+from broker.environment.time_slicing import group_by, slices
 from broker.network.sockets import raise_descriptor_limit, segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
 from config.node_config import NodeConfig
@@ -102,7 +102,7 @@ class NodeLogs:
         await asyncio.gather(
             *(
                 executor.lane(f"{path}:load", threads).run(_run_jobs, part)
-                for path, of_directory in grouped(jobs, lambda job: job.directory.path).items()
+                for path, of_directory in group_by(jobs, lambda job: job.directory.path).items()
                 for part in slices(of_directory, LOADED_AT_ONCE)
             )
         )

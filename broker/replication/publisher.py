@@ -28,7 +28,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from broker.environment.environment import Clock, Executor
-from broker.environment.time_slicing import TimeSlicer, grouped, slices
+from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType, TopicImage
 from broker.metadata.part_deltas import ConfigsDelta
@@ -110,7 +110,7 @@ class ReplicaPublisher:
         self._high_watermarks: dict[TopicPartition, int] = {}
         """The high watermarks that were checkpointed before this start; empty once the first image has been applied."""
         self._is_first = True
-        self._turns = asyncio.Lock()
+        self._lock = asyncio.Lock()
         """Held while logs are created or deleted."""
         self._awaiting_disk_space: dict[TopicPartition, Uuid] = {}
         """Partitions whose logs are retried after a full disk, with their topic ids."""
@@ -179,7 +179,7 @@ class ReplicaPublisher:
         """Retries the logs that failed on a full disk, if the metadata still has them. Call this periodically."""
         if not self._awaiting_disk_space:
             return
-        async with self._turns:
+        async with self._lock:
             waiting, self._awaiting_disk_space = self._awaiting_disk_space, {}
             missing: list[_LocalPartition] = []
             for name, topic_id in waiting.items():
@@ -192,23 +192,23 @@ class ReplicaPublisher:
     async def _apply_locked(
         self, topics: TopicsDelta | None, to_configure: Iterable[Replica | None], *, is_first: bool
     ) -> None:
-        async with self._turns:
-            turns = TimeSlicer(self._clock)
+        async with self._lock:
+            slicer = TimeSlicer(self._clock)
             for replica in to_configure:
                 self._configure(replica)
-                await turns.pause()
+                await slicer.pause()
             changes = LocalReplicaChanges()
             for _ in () if topics is None else topics.collect_local_changes(self._node_id, changes):
-                await turns.pause()
+                await slicer.pause()
             await self._apply(changes, is_first=is_first)
 
     async def _apply(self, changes: LocalReplicaChanges, *, is_first: bool) -> None:
         if is_first:
             self._high_watermarks = await self._executor.run(self._read_high_watermarks)
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for topic_partition, topic_id in changes.deletes.items():
             self._delete(topic_partition, topic_id)
-            await turns.pause()
+            await slicer.pause()
         if changes.followers and not self._manager.fetchers.is_loaded:
             await self._executor.run(self._manager.fetchers.load)
         missing: list[_LocalPartition] = []
@@ -216,7 +216,7 @@ class ReplicaPublisher:
             wanted = _LocalPartition(topic_partition, info.topic_id, info.partition)
             if not self._host_existing(wanted):
                 missing.append(wanted)
-            await turns.pause()
+            await slicer.pause()
         if is_first:
             await self._mark_strays()
             self._high_watermarks = {}
@@ -276,7 +276,7 @@ class ReplicaPublisher:
         if name in self._directories.corrupt:
             self._manager.set_offline(name, wanted.topic_id)
             return True
-        self._directories.take_namesake(name, wanted.topic_id)
+        self._directories.take_duplicate_log(name, wanted.topic_id)
         partition_log = self._directories.log(name)
         if partition_log is None:
             assigned = wanted.registration.directory(self._node_id)
@@ -330,13 +330,13 @@ class ReplicaPublisher:
     async def _create(self, missing: list[_LocalPartition]) -> None:
         now_ms = self._clock.wall_ms()
         jobs: list[tuple[_LocalPartition, LoadJob]] = []
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for wanted in missing:
             job = self._begin_create(wanted, now_ms)
             if job is not None:
                 jobs.append((wanted, job))
-            await turns.pause()
-        by_directory = grouped(jobs, lambda each: each[1].directory.path)
+            await slicer.pause()
+        by_directory = group_by(jobs, lambda each: each[1].directory.path)
         await asyncio.gather(*(self._create_in(path, part) for path, part in by_directory.items()))
 
     def _begin_create(self, wanted: _LocalPartition, now_ms: int) -> LoadJob | None:
@@ -380,10 +380,10 @@ class ReplicaPublisher:
 
     async def _create_batch(self, lane: Executor, batch: Sequence[tuple[_LocalPartition, LoadJob]]) -> None:
         await lane.run(_run_all, [job for _, job in batch])
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for wanted, job in batch:
             self._created(wanted, job)
-            await turns.pause()
+            await slicer.pause()
 
     def _created(self, wanted: _LocalPartition, job: LoadJob) -> None:
         name = wanted.topic_partition
@@ -418,19 +418,19 @@ class ReplicaPublisher:
 
     async def _mark_strays(self) -> None:
         strays = [name for name in self._directories.logs if self._manager.find(*name) is None]
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for name in strays:
             logger.warning("%s is no partition of this broker; its log is set aside", name)
             self._mark_stray(name)
-            await turns.pause()
-        while self._directories.namesakes:
-            directory = self._directories.namesakes[-1].directory
+            await slicer.pause()
+        while self._directories.duplicate_logs:
+            directory = self._directories.duplicate_logs[-1].directory
             logger.warning("%s belongs to another topic of this name; it is set aside", directory)
             try:
-                self._checkpoint(self._directories.mark_namesake_stray(self._clock.wall_ms()))
+                self._checkpoint(self._directories.mark_duplicate_stray(self._clock.wall_ms()))
             except StorageError as error:
                 self._manager.storage_failed(error)
-            await turns.pause()
+            await slicer.pause()
 
     def _mark_stray(self, name: TopicPartition) -> None:
         replica = self._manager.find(*name)

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from broker.coordinator.groups.consumer.assignors.assignment import MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 
 COUNTS: Final = (0, 1, 2, 3, 7, 16)
@@ -89,7 +89,7 @@ def drawn_group(assignor: str, chance: random.Random, members_max: int = 8) -> G
     }
     for topic, metadata in topics.items():
         owners = [chance.choice([*members, *members, None]) for _ in range(metadata.partition_count)]
-        for member_id, partitions in grouped(range(len(owners)), owners.__getitem__).items():
+        for member_id, partitions in group_by(range(len(owners)), owners.__getitem__).items():
             if member_id is not None:
                 member = members[member_id]
                 members[member_id] = member._replace(assigned={**member.assigned, topic: frozenset(partitions)})

@@ -14,7 +14,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.deferred import then
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from broker.replication.leader.delayed import DelayedProduce
 from broker.replication.replica import Replica
 from protocol.acls import Operation, ResourceType
@@ -134,7 +134,7 @@ def _finish(
         return response
     waits: list[asyncio.Future[None]] = [
         context.node.replicas.checkpoints.write(log_dir, logs)
-        for log_dir, logs in grouped((deletion.replica.log for deletion in made), lambda log: log.log_dir).items()
+        for log_dir, logs in group_by((deletion.replica.log for deletion in made), lambda log: log.log_dir).items()
     ]
     delayed: DelayedProduce | None = None
     for deletion in made:

@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from broker.api.handlers.acls import check_filter
 from broker.api.handlers.context import AnyContext, HandlerResult
-from broker.environment.time_slicing import grouped, portions
+from broker.environment.time_slicing import group_by, portions
 from broker.metadata.encoded import THINGS_AT_ONCE, EncodedResponse, encode_in_parts
 from broker.metadata.image import Acl
 from broker.security.acl_filter import AclFilter, Entry
@@ -32,7 +32,7 @@ def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
     acls, wanted = context.node.metadata.image.acls.acls, AclFilter.of(request)
     if len(acls) > THINGS_AT_ONCE:
         return _respond_in_slices(acls.items(), wanted, context)
-    found = grouped((acl for _, acl in wanted.select(acls.items())), _pattern)
+    found = group_by((acl for _, acl in wanted.select(acls.items())), _pattern)
     return _response(_resources(found.items()))
 
 

@@ -34,7 +34,7 @@ class CoordinatorConnection(Protocol):
 class RemoteCoordinator:
     def __init__(self, endpoint: Endpoint, connection: CoordinatorConnection, timeout_s: float) -> None:
         self.endpoint = endpoint
-        self._link = connection
+        self._connection = connection
         self._timeout_s = timeout_s
         self._waiting: dict[tuple[type[Call], str], _Calls] = {}
         self._senders: set[asyncio.Task[None]] = set()
@@ -57,7 +57,7 @@ class RemoteCoordinator:
         results: dict[SharePartitionKey, StateResult] = {}
         try:
             request = request_of(kind, group_id, {key: call for key, (call, _) in calls.items()})
-            results = results_in(group_id, await self._link.send(request, timeout_s=self._timeout_s))
+            results = results_in(group_id, await self._connection.send(request, timeout_s=self._timeout_s))
         except UnsupportedVersionError:
             message = f"The broker at {self.endpoint.host}:{self.endpoint.port} has no share coordinator."
             results = dict.fromkeys(calls, refusal(ErrorCode.UNSUPPORTED_VERSION, message))
@@ -71,7 +71,7 @@ class RemoteCoordinator:
 
     def close(self) -> None:
         """Ends all calls as unanswered."""
-        self._link.close()
+        self._connection.close()
         for sender in self._senders:
             sender.cancel()
         waiting, self._waiting = self._waiting, {}

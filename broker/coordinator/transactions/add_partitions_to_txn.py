@@ -161,7 +161,7 @@ class _BrokerQueue:
 
     def __init__(self, endpoint: Endpoint, connection: CoordinatorConnection) -> None:
         self.endpoint = endpoint
-        self._link = connection
+        self._connection = connection
         self._waiting: dict[str, _PendingRequest] = {}
         self._asking: asyncio.Task[None] | None = None
         self._is_closed = False
@@ -191,7 +191,7 @@ class _BrokerQueue:
     async def _send(self, requests: dict[str, _PendingRequest]) -> None:
         request = AddPartitionsToTxnRequest(transactions=[each.request() for each in requests.values()])
         try:
-            response = await self._link.send(request)
+            response = await self._connection.send(request)
         except UnsupportedVersionError as error:
             logger.warning("%s cannot verify transactions, so none is verified: %s", self.endpoint, error)
             for pending in requests.values():
@@ -210,7 +210,7 @@ class _BrokerQueue:
 
     def close(self) -> None:
         self._is_closed = True
-        self._link.close()
+        self._connection.close()
         if self._asking is not None:
             self._asking.cancel()
         for pending in self._waiting.values():

@@ -33,7 +33,7 @@ from broker.coordinator.transactions.marker_requests import (
 )
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.environment.environment import Clock
-from broker.environment.time_slicing import grouped, slices
+from broker.environment.time_slicing import group_by, slices
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
@@ -139,7 +139,7 @@ class MarkerSender:
     def _send_to_leaders(self, entry: MarkerEntry) -> None:
         if entry.pending.is_cancelled or self._is_closed:
             return
-        by_leader = grouped(entry.partitions, self._leader_of)
+        by_leader = group_by(entry.partitions, self._leader_of)
         gone = by_leader.pop(None, None)
         for leader, partitions in by_leader.items():
             assert leader is not None

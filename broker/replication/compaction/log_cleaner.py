@@ -22,7 +22,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.compactors import CompactionError, Compactor, CompactorDiedError, CompactorUnavailableError
-from broker.environment.time_slicing import TimeSlicer, grouped, slices
+from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.replication.compaction.cleanable_range import CleanableRange, LogSummary, SegmentSummary, cleanable
 from broker.replication.compaction.cleaner_pass import CleanerConfig, CleanerPass
 from broker.replication.compaction.stats import CleanerStats, describe_pass
@@ -238,9 +238,9 @@ class LogCleaner:
         await self._refresh_inspections(self._clock.wall_ms())
         dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for replica, found in list(self._found.items()):
-            await turns.pause()
+            await slicer.pause()
             if not self._is_free(replica):
                 continue
             candidate = found.cleanable
@@ -270,9 +270,9 @@ class LogCleaner:
         """Refreshes outdated inspections."""
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for replica in list(self._manager):
-            await turns.pause()
+            await slicer.pause()
             log = replica.log
             if not log.config.is_compacted or replica.is_stopped or log.failure is not None:
                 continue
@@ -281,20 +281,20 @@ class LogCleaner:
                 changed.append(replica)
             else:
                 known[replica] = found
-        for path, replicas in grouped(changed, lambda replica: replica.log.log_dir).items():
+        for path, replicas in group_by(changed, lambda replica: replica.log.log_dir).items():
             lane = self._manager.executor.lane(f"{path}:read")
             for part in slices(replicas, INSPECTED_AT_ONCE):
                 looks = await lane.run(_inspect_logs, part, now_ms)
                 for replica, found in looks:
                     known[replica] = found
                     await self._prepare(replica, found)
-                    await turns.pause()
+                    await slicer.pause()
         before, self._found = self._found, known
         self._failures = {replica: failure for replica, failure in self._failures.items() if replica in known}
         while before:
             # This may be the last reference to a deleted replica, and dropping it frees the log.
             before.popitem()
-            await turns.pause()
+            await slicer.pause()
 
     async def _prepare(self, replica: Replica, found: _Inspection) -> None:
         """Rolls or flushes a log, so that more of it is cleanable at a later inspection."""
@@ -310,12 +310,12 @@ class LogCleaner:
     async def _apply_retention(self) -> None:
         """Deletes old segments of the logs that are compacted."""
         logs: list[Replica] = []
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for replica in list(self._found):
-            await turns.pause()
+            await slicer.pause()
             if _may_have_old_segments(replica.log):
                 logs.append(replica)
-        for replicas in grouped(logs, lambda replica: replica.log.log_dir).values():
+        for replicas in group_by(logs, lambda replica: replica.log.log_dir).values():
             for part in slices(replicas, INSPECTED_AT_ONCE):
                 await delete_old_segments(self._manager, part, self._clock)
 

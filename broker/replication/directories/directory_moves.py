@@ -246,11 +246,11 @@ class DirectoryMoves:
         lane = manager.executor.lane(f"{move.path}:move")
         copies = COPIES_PER_ROUND if quota.bound is None else 1
         now_ms = manager.clock.wall_ms()
-        turn, size = await lane.run(_copy_some, replica.log, move.future, replica.state.leader_epoch, now_ms, copies)
+        status, size = await lane.run(_copy_some, replica.log, move.future, replica.state.leader_epoch, now_ms, copies)
         quota.record(size)
-        if not move.is_wanted or turn is _CopyStatus.MORE:
+        if not move.is_wanted or status is _CopyStatus.MORE:
             return False
-        if turn is _CopyStatus.PARTED:
+        if status is _CopyStatus.PARTED:
             self._drop(move)
             move.future = None
             return False
@@ -317,7 +317,7 @@ class DirectoryMoves:
         """Replaces the old log with the future log as soon as the old log's rename is durable."""
         directories, current, name = self._directories, replica.log, replica.topic_partition
         future.update_config(current.config)
-        sync = directories.make_room_for_future(name)
+        sync = directories.rename_for_future(name)
 
         def synced(failure: Exception | None) -> None:
             try:

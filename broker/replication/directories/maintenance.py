@@ -15,7 +15,7 @@ from typing import Final
 
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
-from broker.environment.time_slicing import grouped, result_of, slices
+from broker.environment.time_slicing import group_by, result_of, slices
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
@@ -141,7 +141,7 @@ class LogMaintenance:
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
         """Yields the replicas of each directory in slices, as they are at the beginning."""
-        for path, replicas in grouped(self._manager, lambda replica: replica.log.log_dir).items():
+        for path, replicas in group_by(self._manager, lambda replica: replica.log.log_dir).items():
             for part in slices(replicas, SLICE):
                 yield path, [each for each in part if not each.is_stopped]
 

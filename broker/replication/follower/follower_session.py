@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -58,11 +58,11 @@ class FollowerSession:
             session_epoch=self._epoch,
             topics=[
                 FetchRequest.FetchTopic(topic_id=topic_id, partitions=[_partition(*each) for each in partitions])
-                for topic_id, partitions in grouped(changed.items(), lambda each: each[0][0]).items()
+                for topic_id, partitions in group_by(changed.items(), lambda each: each[0][0]).items()
             ],
             forgotten_topics_data=[
                 FetchRequest.ForgottenTopic(topic_id=topic_id, partitions=[partition for _, partition in keys])
-                for topic_id, keys in grouped(gone, lambda key: key[0]).items()
+                for topic_id, keys in group_by(gone, lambda key: key[0]).items()
             ],
         )
 

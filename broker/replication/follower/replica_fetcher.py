@@ -20,7 +20,7 @@ import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.environment.time_slicing import TimeSlicer, grouped
+from broker.environment.time_slicing import TimeSlicer, group_by
 from broker.metadata.registrations import Endpoint
 from broker.replication.follower.state_machine import (
     FetchAction,
@@ -45,7 +45,7 @@ from storage.validation import UnexpectedAppendOffsetError
 if TYPE_CHECKING:
     from broker.replication.follower.fetchers import LeaderConnection, ReplicaFetchers
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 LATEST: Final = -1
 EARLIEST: Final = -2
@@ -71,13 +71,13 @@ class ReplicaFetcher:
         self._quota = fetchers.manager.quotas.follower
         self.machine = FetcherStateMachine(self._settings.max_bytes, self._settings.backoff_max_s, self._quota)
         self._loop = asyncio.get_running_loop()
-        self._link: LeaderConnection | None = None
+        self._connection: LeaderConnection | None = None
         self._endpoint: Endpoint | None = None
         self._failures = 0
-        self._peer_errors = PeerErrorLog(log, self._clock.monotonic)
+        self._peer_errors = PeerErrorLog(logger, self._clock.monotonic)
         self.fetches = 0
         self._last_came_s = self._clock.monotonic()
-        self._answer_due_s = 0.0
+        self._response_due_s = 0.0
         self._asking: FetchRequest | None = None
         self._is_interrupted = False
         self._is_closing = False
@@ -110,7 +110,7 @@ class ReplicaFetcher:
     def _wake(self) -> None:
         if self._idle is not None and not self._idle.done():
             self._idle.set_result(None)
-        elif self._asking is not None and self._answer_due_s > self._clock.monotonic() + PATIENCE_S:
+        elif self._asking is not None and self._response_due_s > self._clock.monotonic() + PATIENCE_S:
             self._loop.call_later(GRACE_S, self._interrupt, self._asking)
 
     def _interrupt(self, asking: FetchRequest) -> None:
@@ -127,12 +127,12 @@ class ReplicaFetcher:
 
     async def _run(self) -> None:
         try:
-            await self._go_round()
+            await self._run_iteration()
         finally:
-            if self._link is not None:
-                self._link.close()
+            if self._connection is not None:
+                self._connection.close()
 
-    async def _go_round(self) -> None:
+    async def _run_iteration(self) -> None:
         while not self._is_closing:
             try:
                 await self._round()
@@ -141,19 +141,19 @@ class ReplicaFetcher:
                     self._peer_errors.resolve(self, "can be fetched from again")
                     self._manager.lost_leaders.heard(self.leader_id)
             except (OSError, ApiError, UnsupportedVersionError) as error:
-                self._say_failed(error)
+                self._log_failure(error)
                 if isinstance(error, ConnectionError):
                     is_refused = isinstance(error, ConnectionRefusedError)
                     self._manager.lost_leaders.lost(self.leader_id, is_refused=is_refused)
                 await self._pause(backoff_s(self._failures, self._settings.backoff_max_s))
                 self._failures += 1
             except Exception:
-                log.exception("%s: a round of fetching failed", self)
+                logger.exception("%s: a round of fetching failed", self)
                 await self._pause(self._settings.backoff_max_s)
 
-    def _say_failed(self, error: Exception) -> None:
+    def _log_failure(self, error: Exception) -> None:
         level = logging.INFO if self._failures == 0 else logging.DEBUG
-        log.log(level, "%s: broker %d cannot be fetched from: %s", self, self.leader_id, error or repr(error))
+        logger.log(level, "%s: broker %d cannot be fetched from: %s", self, self.leader_id, error or repr(error))
         if not isinstance(error, OSError):  # else it is told elsewhere whom this node cannot reach
             self._peer_errors.report(self, f"broker {self.leader_id}", f"cannot be fetched from: {error}")
 
@@ -204,16 +204,16 @@ class ReplicaFetcher:
 
     # Asking the leader.
 
-    def _linked(self) -> LeaderConnection:
+    def _connect(self) -> LeaderConnection:
         endpoint = self._fetchers.endpoint_of(self.leader_id)
         if endpoint is None:
             raise ConnectionError("the metadata does not have its address")
-        if self._link is None or endpoint != self._endpoint:
-            if self._link is not None:
-                self._link.close()
+        if self._connection is None or endpoint != self._endpoint:
+            if self._connection is not None:
+                self._connection.close()
             client_id = f"broker-{self._settings.broker_id}-fetcher-{self.number}"
-            self._link, self._endpoint = self._fetchers.connect(endpoint, client_id), endpoint
-        return self._link
+            self._connection, self._endpoint = self._fetchers.connect(endpoint, client_id), endpoint
+        return self._connection
 
     async def _fetch(self, request: FetchRequest) -> FetchResponse | None:
         """Asks the leader. Returns None if the fetch was given up for partitions that are new."""
@@ -223,10 +223,10 @@ class ReplicaFetcher:
         )
         now_s = self._clock.monotonic()
         request.max_wait_ms = self._wait_ms(now_s)
-        self._answer_due_s = now_s + request.max_wait_ms / 1000
+        self._response_due_s = now_s + request.max_wait_ms / 1000
         request.min_bytes = settings.min_bytes
         request.max_bytes = settings.response_max_bytes
-        link = self._linked()
+        link = self._connect()
         self._asking, self._is_interrupted = request, False
         self.fetches += 1
         try:
@@ -269,7 +269,7 @@ class ReplicaFetcher:
                 self.machine.look_up_failed(state, code, now_s)
                 continue
             self.machine.looked_up(state, start.offset, end.offset, now_s)
-            log.log(
+            logger.log(
                 logging.INFO if state.failures == 0 else logging.DEBUG,
                 "%s: offset %d is out of range at the leader, which has [%d, %d)",
                 state.replica.topic_partition,
@@ -281,7 +281,7 @@ class ReplicaFetcher:
     async def _offsets(
         self, states: Sequence[FetchState], timestamp: int
     ) -> dict[FetchState, ListOffsetsResponse.ListOffsetsPartitionResponse]:
-        topics = grouped(states, lambda state: state.replica.topic_partition.topic)
+        topics = group_by(states, lambda state: state.replica.topic_partition.topic)
         request = ListOffsetsRequest(
             replica_id=self._settings.broker_id,
             topics=[
@@ -299,7 +299,7 @@ class ReplicaFetcher:
                 for topic, of_topic in topics.items()
             ],
         )
-        response = await self._linked().send(request)
+        response = await self._connect().send(request)
         assert isinstance(response, ListOffsetsResponse)
         found = {
             TopicPartition(topic.name, answer.partition_index): answer
@@ -318,20 +318,20 @@ class ReplicaFetcher:
         if code != ErrorCode.NONE:
             if is_full:
                 raise ApiError(code)
-            log.info("%s: the fetch session has ended: %s", self, code.name)
+            logger.info("%s: the fetch session has ended: %s", self, code.name)
             return
-        turns = TimeSlicer(self._clock)
+        slicer = TimeSlicer(self._clock)
         for state, data in partitions:
             now_s = self._clock.monotonic()
             if self.machine.judge(state, data, now_s) is FetchAction.APPEND:
                 await self._append(state, data)
             elif data.error_code:
-                self._say_refused(state, data.error_code)
-            await turns.pause()
+                self._log_partition_error(state, data.error_code)
+            await slicer.pause()
 
-    def _say_refused(self, state: FetchState, code: int) -> None:
+    def _log_partition_error(self, state: FetchState, code: int) -> None:
         partition, name = state.replica.topic_partition, error_code(code).name
-        log.debug("%s: broker %d answers with %s", partition, self.leader_id, name)
+        logger.debug("%s: broker %d answers with %s", partition, self.leader_id, name)
         if state.failures > 3:
             cause = f"lets partitions not be fetched: {name}"
             self._peer_errors.report(
@@ -352,7 +352,7 @@ class ReplicaFetcher:
             machine.pause(state, self._clock.monotonic())
             return
         except (ApiError, StorageError) as error:
-            log.error(
+            logger.error(
                 "%s: the records of broker %d cannot be appended: %s", replica.topic_partition, self.leader_id, error
             )
             machine.pause(state, self._clock.monotonic())
@@ -387,7 +387,7 @@ class ReplicaFetcher:
         assert cut is not None
         partition_log = replica.log
         if cut.is_whole or cut.offset < partition_log.log_end_offset:  # else both logs agree to the end
-            log.log(
+            logger.log(
                 logging.WARNING if cut.offset < partition_log.high_watermark else logging.INFO,
                 "%s: truncated %s %d, it ended at %d",
                 replica.topic_partition,
@@ -401,7 +401,7 @@ class ReplicaFetcher:
                 await replica.truncate_as_follower(cut.offset, state.leader_epoch, is_whole=cut.is_whole)
         except (ApiError, StorageError) as error:
             if self._manager.failure_throttle.is_due(replica.topic_partition, self._clock.monotonic()):
-                log.error("%s cannot be truncated: %s", replica.topic_partition, error)
+                logger.error("%s cannot be truncated: %s", replica.topic_partition, error)
             self.machine.pause(state, self._clock.monotonic())
         else:
             self.machine.truncated(state)

@@ -23,7 +23,7 @@ class FollowerStartOffsets:
         self._reported: dict[Replica, int] = {}
         """The old offset that is still reported, for logs whose new start offset is not on disk yet."""
 
-    def told(self, replica: Replica) -> int:
+    def reported_offset(self, replica: Replica) -> int:
         start_offset = replica.log.log_start_offset
         return min(self._reported.get(replica, start_offset), start_offset)
 

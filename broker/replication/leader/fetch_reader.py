@@ -84,10 +84,10 @@ class DiskLookup(NamedTuple):
 
 
 class FetchResult:
-    __slots__ = ("answers", "asked", "available", "cold", "failures", "is_urgent", "room", "size")
+    __slots__ = ("answers", "asked", "available", "cold", "failures", "is_urgent", "remaining_bytes", "size")
 
-    def __init__(self, room: int) -> None:
-        self.room = room
+    def __init__(self, remaining_bytes: int) -> None:
+        self.remaining_bytes = remaining_bytes
         """The remaining byte budget."""
         self.answers: Answers = []
         self.size = 0
@@ -118,7 +118,7 @@ def read_all(
     if result is None:
         result = FetchResult(params.max_bytes)
     find = manager.find
-    room, min_one_batch = result.room, not result.size
+    remaining_bytes, min_one_batch = result.remaining_bytes, not result.size
     for asked in partitions:
         try:
             found = None if asked.topic is None else find(asked.topic, asked.partition)
@@ -126,7 +126,14 @@ def read_all(
                 found = manager.replica_to_read(asked)  # raises the reason if there is none
             replica = found
             data, size = _read(
-                manager, replica, params, asked, min(asked.max_bytes, room), min_one_batch, is_first_read, wait
+                manager,
+                replica,
+                params,
+                asked,
+                min(asked.max_bytes, remaining_bytes),
+                min_one_batch,
+                is_first_read,
+                wait,
             )
         except ApiError as error:
             data, size = failed(asked, error.code), 0
@@ -157,10 +164,10 @@ def read_all(
             min_one_batch = False
             # A range keeps its file open until the client has taken it.
             is_last = isinstance(data.records, list) and replica.log.are_files_scarce
-            room = 0 if is_last else max(0, room - size)
+            remaining_bytes = 0 if is_last else max(0, remaining_bytes - size)
             result.size += size
         result.answers.append((asked, data))
-    result.room = room
+    result.remaining_bytes = remaining_bytes
     return result
 
 

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from broker.cluster.channel import ControllerChannel
 from broker.environment.retry import RetryBackoff
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from broker.replication.replica import Replica
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -165,7 +165,7 @@ class IsrChanges:
                         for proposal in proposals
                     ],
                 )
-                for topic_id, proposals in grouped(batch.values(), lambda each: each.replica.topic_id).items()
+                for topic_id, proposals in group_by(batch.values(), lambda each: each.replica.topic_id).items()
             ],
         )
 

@@ -95,7 +95,7 @@ class Node:
             heartbeat_interval_s=2.0,
             registration_timeout_s=5.0,
             directory_failure_timeout_s=60.0,
-            on_directory_untold=lambda _: None,
+            on_directory_unreported=lambda _: None,
             cordoned_directories=list,
         )
         self.registrar = ControllerRegistrar(

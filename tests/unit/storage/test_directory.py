@@ -205,10 +205,10 @@ class TestLogs:
             made.close(NOW)
         made = directories(files, A, B)
         assert {log.topic_id for log in made.all_logs()} == {TOPIC, RECREATED}
-        made.take_namesake(T0, wanted)
+        made.take_duplicate_log(T0, wanted)
         assert made.logs[T0].topic_id == wanted
-        (other,) = made.namesakes
-        assert made.mark_namesake_stray(NOW).path == other.log_dir and made.all_logs() == [made.logs[T0]]
+        (other,) = made.duplicate_logs
+        assert made.mark_duplicate_stray(NOW).path == other.log_dir and made.all_logs() == [made.logs[T0]]
         made.close(NOW)
         again = directories(files, A, B)
         assert [log.topic_id for log in again.all_logs()] == [wanted]
@@ -233,8 +233,8 @@ class TestLogs:
             create(made, topic_id=topic_id)
             made.close(NOW)
         made = directories(files, A, B)
-        made.fail(made.namesakes[0].log_dir, StorageError(B, "gone"))
-        assert not made.namesakes and len(made.logs) == 1
+        made.fail(made.duplicate_logs[0].log_dir, StorageError(B, "gone"))
+        assert not made.duplicate_logs and len(made.logs) == 1
 
     def test_corrupt_log_leaves_the_others_alone(self) -> None:
         files = MemoryFiles()
@@ -377,7 +377,7 @@ class TestFutureLogs:
         future = made.loaded(job)
         assert future is not None and future.directory.endswith("-future")
         future.append_as_follower(current.read(0, 1000, max_offset=1).read(), leader_epoch=0, now_ms=NOW)
-        made.make_room_for_future(T0)()
+        made.rename_for_future(T0)()
         for checkpoint in made.replace_with_future(T0, NOW):
             checkpoint.run()
         moved = made.log(T0)
@@ -401,7 +401,7 @@ class TestFutureLogs:
         future.update_high_watermark(FAR)
         future.advance_log_start_offset(30)
         future.delete_old_segments(NOW)
-        made.make_room_for_future(T0)()
+        made.rename_for_future(T0)()
         made.replace_with_future(T0, NOW)
         assert [name for name in files.list_dir(future.directory) if name.endswith(".deleted")]
         for removal in done(made.take_deletions(NOW + 50)):
@@ -553,7 +553,7 @@ class TestCheckpoints:
         assert future is not None and future.first_dirty_offset is None
         self.checkpoint(made)
         assert (self.dirty_offsets(files, A), self.dirty_offsets(files, B)) == ({T0: 6}, {})
-        made.make_room_for_future(T0)()
+        made.rename_for_future(T0)()
         for each in made.replace_with_future(T0, NOW):
             each.run()
         assert (self.dirty_offsets(files, A), self.dirty_offsets(files, B)) == ({}, {T0: 6})

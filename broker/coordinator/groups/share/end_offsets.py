@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.replication.replica_manager import ReplicaManager
@@ -44,7 +44,7 @@ class EndOffsets:
 
     async def of(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
-        by_leader = grouped(partitions, self._leader_of)
+        by_leader = group_by(partitions, self._leader_of)
         found = self._here(by_leader.pop(self._node_id, ()))
         for some in await asyncio.gather(*(self._ask(leader, each) for leader, each in by_leader.items())):
             found |= some

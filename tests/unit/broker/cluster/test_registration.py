@@ -79,7 +79,7 @@ class Bench:
             heartbeat_interval_s=heartbeat_interval_s,
             registration_timeout_s=10.0,
             directory_failure_timeout_s=30.0,
-            on_directory_untold=self.untold.append,
+            on_directory_unreported=self.untold.append,
             cordoned_directories=lambda: self.cordoned,
         )
 

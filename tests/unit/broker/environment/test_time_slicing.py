@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from broker.environment.time_slicing import grouped, slices
+from broker.environment.time_slicing import group_by, slices
 
 
 def test_groups_keep_the_order_of_the_items() -> None:
-    assert grouped(["b1", "a1", "b2"], lambda item: item[0]) == {"b": ["b1", "b2"], "a": ["a1"]}
-    assert grouped([], str) == {}
+    assert group_by(["b1", "a1", "b2"], lambda item: item[0]) == {"b": ["b1", "b2"], "a": ["a1"]}
+    assert group_by([], str) == {}
 
 
 def test_slices_are_full_but_for_the_last() -> None:

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.modern.subscribers import subscribers_by_topic
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 
 ROUNDS_MAX: Final = 16
@@ -60,7 +60,7 @@ class _Balancer:
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
         receivers = self._receivers(self._fewest_first(subscribers)[: len(partitions)])
-        self._add(topic, grouped(partitions, lambda _: self._next_of(receivers)))
+        self._add(topic, group_by(partitions, lambda _: self._next_of(receivers)))
 
     def even_out(self, topic: Uuid, subscribers: Sequence[str]) -> bool:
         """Returns whether a partition has moved."""

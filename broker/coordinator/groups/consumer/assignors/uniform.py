@@ -12,7 +12,7 @@ from operator import itemgetter
 
 from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.assignors.balancing import balance
-from broker.environment.time_slicing import grouped
+from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 
 
@@ -64,6 +64,6 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
         capacities.append((mine, capacity))
     start = 0
     for mine, capacity in filter(itemgetter(1), capacities):
-        for topic, added in grouped(waiting[start : start + capacity], itemgetter(0)).items():
+        for topic, added in group_by(waiting[start : start + capacity], itemgetter(0)).items():
             mine[topic] = mine.get(topic, frozenset()).union(partition for _, partition in added)
         start += capacity
