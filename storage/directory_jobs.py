@@ -1,7 +1,7 @@
-"""What LogDirectories hands to an executor, and the directory it is done for.
+"""The jobs that LogDirectories hands to executors, and the state of one log directory.
 
-A job is made on the owner's thread with all it needs, run once on another, and taken back; see directory.py for the
-order that some of them have to keep.
+A job is created on the owner's thread with all its inputs, runs once on another thread, and is then handed back. See
+directory.py for ordering rules.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _MADE: Final = re.compile(r"\d{20}\.[a-z]+|partition\.metadata|leader-epoch-chec
 
 
 class LogSettings(NamedTuple):
-    """What all logs of a node share."""
+    """The settings that all logs of a node share."""
 
     open_segments: OpenSegments
     randrange: Callable[[int, int], int] | None = None
@@ -51,7 +51,7 @@ class LogDirectory:
         self.logs_count = 0
         """How many logs the directory has, with those that are about to be created."""
         self.recovery_points: dict[TopicPartition, int] = {}
-        """What the next checkpoint says. Only the owner's thread changes this; a job copies it when it runs."""
+        """The contents of the next checkpoint. Only the owner's thread changes this; a job copies it when it runs."""
         self.log_start_offsets: dict[TopicPartition, int] = {}
         self.first_dirty_offsets: dict[TopicPartition, int] = {}
         self.changes = 0
@@ -61,10 +61,9 @@ class LogDirectory:
         self.written_changes = -1
         """How many of them are on disk."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
-        """What the cleaner's checkpoint says. Few nodes compact anything, and then not every minute."""
+        """The contents of the cleaner checkpoint on disk. It rarely changes, so most writes can be skipped."""
         self.is_checkpoint_due = False
-        """Whether a checkpoint could not be written, because the disk was full. What is on disk is older than the
-        three above then."""
+        """Whether a checkpoint failed on a full disk, so that the files are older than the three mappings above."""
         self.gone: dict[TopicPartition, int] = {}
         """Logs that are no longer here, but may still be in the checkpoint on disk, each with a number of its own. A
         new log of the same name has to wait for a checkpoint without the old one."""
@@ -83,8 +82,7 @@ class LogDirectory:
         return f"{self.path}/{name}"
 
     def note(self, log: Log) -> None:
-        """Have the next checkpoint say up to where the log is synced, where it begins, and up to where it is compacted,
-        as of now."""
+        """Records the log's current recovery point, log start offset and first dirty offset for the next checkpoint."""
         name, start_offset = log.topic_partition, log.log_start_offset
         self._note(self.recovery_points, name, log.recovery_point)
         # Where it begins with a segment, its files tell. Apache Kafka does not look at those of a tiered log.
@@ -108,7 +106,7 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def forget_gone(self, up_to_number: int) -> None:
-        """Forget the logs up to this number, because no checkpoint on disk names them any more. This is called on the
+        """Forgets the logs up to this number, because no checkpoint on disk names them any more. This is called on the
         thread that wrote the checkpoint."""
         for name, number in list(self.gone.items()):
             if number <= up_to_number and self.gone.get(name) == number:
@@ -116,8 +114,8 @@ class LogDirectory:
 
 
 class CheckpointJob:
-    """Writes recovery points, log start offsets and how far logs are compacted, of one directory, as they are when it
-    runs. Of several jobs without news in between, only the first has anything to do."""
+    """Writes one directory's recovery points, log start offsets and cleaner offsets, as of the time it runs. It does
+    nothing if they are unchanged."""
 
     def __init__(self, files: Files, directory: LogDirectory) -> None:
         self._files = files
@@ -125,7 +123,7 @@ class CheckpointJob:
 
     def run(self) -> None:
         directory = self.directory
-        # These are read first, so that what is copied is at least as new.
+        # Read these first, so that the copied offsets are at least as new.
         changes, gone_number = directory.changes, directory.gone_number
         if directory.written_changes != changes or directory.is_checkpoint_due:
             contents = {
@@ -221,7 +219,7 @@ class LoadJob:
         except (StorageError, ApiError) as e:
             self.failure = e
         if self.failure is not None and self.name.kind is DirectoryKind.FUTURE:
-            # The next attempt has another name, and a start meets both.
+            # The next attempt uses another name, and a restart would find both.
             with suppress(OSError):
                 self._remove_half_made()
 
@@ -246,8 +244,8 @@ class LoadJob:
         )
 
     def _remove_half_made(self) -> None:
-        """Remove what an earlier attempt to create this log has left, perhaps for a topic that was deleted since. The
-        disk may have been full, for example. Records are never removed here, nor files that are not ours."""
+        """Removes the remains of an earlier attempt to create this log, for example on a full disk, possibly for a
+        topic deleted since. Never removes records or foreign files."""
         if self._topic_id is None or not self._files.is_dir(self._path):
             return
         names = self._files.list_dir(self._path)

@@ -4,9 +4,9 @@ Followers use it to truncate, and consumers to detect a truncation (KIP-101, KIP
 next one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
 
 State and rules only; flush.py writes `leader-epoch-checkpoint` from `entries` if they are `dirty`: with each flush,
-before the recovery point moves, so that the entries of all that lies below the recovery point are on disk. Those above
-are found again by recovery, from the batches. Kafka's counterpart: LeaderEpochFileCache, which syncs the file at every
-new epoch instead, on the thread that appends.
+before the recovery point moves, so that all entries below the recovery point are on disk. Recovery rebuilds the others
+from the batches. Kafka's counterpart: LeaderEpochFileCache, which syncs the file at every new epoch instead, on the
+thread that appends.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class LeaderEpochs:
         return True
 
     def end_offset_for(self, epoch: int, log_end_offset: int) -> OffsetAndEpoch:
-        """Return where the largest epoch not above `epoch` ends, and that epoch; (-1, -1) where nothing is known."""
+        """Returns where the largest epoch not above `epoch` ends, and that epoch; (-1, -1) where nothing is known."""
         epochs = self._epochs
         if epoch == UNDEFINED_EPOCH:
             return OffsetAndEpoch(UNDEFINED_OFFSET, UNDEFINED_EPOCH)
@@ -69,7 +69,7 @@ class LeaderEpochs:
         return self._epochs[slot - 1] if slot else None
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """Forgets epochs that start at or behind the new end."""
+        """Forgets epochs that start at or after the new end."""
         keep = bisect_left(self._start_offsets, end_offset)
         if keep < len(self._epochs):
             del self._epochs[keep:], self._start_offsets[keep:]

@@ -1,11 +1,11 @@
-"""Opening the directory of a log: tidy up what a crash left, load the segments, recover after an unclean stop.
+"""Loads a log: cleans up its directory, opens the segments, and runs log recovery after an unclean shutdown.
 
-In order: what interrupted operations left is finished or removed (leftovers.py); segments with offsets too far apart
-are split (overflow.py); the rest are segments. After a clean stop only the tail of the last one is looked at. Otherwise
-every segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log
-ends, and what follows is deleted. At last leader epochs and producer state are brought to the log's end.
+In order: interrupted operations are finished or undone (leftovers.py); segments with offsets too far apart are split
+(overflow.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
+segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log ends, and
+the rest is deleted. Finally, leader epochs and producer state are brought to the log's end.
 
-Works on objects of its own only: one log a task, on any thread. Kafka's counterpart: LogLoader.
+It shares no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ class LogLoader:
         # The snapshot at the first local segment has the producers and open transactions of the remote part.
         has_remote_part = self._leader_epochs.begin_before(local_start_offset)
         self._load_producers(segments, log_start_offset if has_remote_part else local_start_offset, log_end_offset)
-        # A node may load thousands of logs that nobody will use.
+        # A node may load thousands of logs that are never used.
         segments[-1].close_file()
         return LoadedLog(segments, log_start_offset, log_end_offset, recovery_point, self._truncated_bytes)
 
@@ -135,7 +135,7 @@ class LogLoader:
         for segment in sealed:
             self._load_indexes(segment, found[segment.base_offset], segments)
         if sealed and not self._clean_shutdown and sealed[-1].complete_old_indexes():
-            # The indexes of a segment that was rolled are synced a moment after it. A power cut in between may have
+            # The indexes of a segment that was rolled are synced a moment after it. A power failure in between may have
             # left those of an earlier start.
             logger.warning("%r had old indexes, which are complete now", sealed[-1])
             sealed[-1].seal(sync=True)
@@ -207,7 +207,7 @@ class LogLoader:
     # the end of the log
 
     def _clean_end(self, segments: list[Segment]) -> int | None:
-        """Return the log's end after a clean stop; None if the last segment does not end with a whole batch."""
+        """Returns the log's end after a clean shutdown; None if the last segment does not end with a whole batch."""
         if not segments:
             return 0
         last = segments[-1]
@@ -223,7 +223,7 @@ class LogLoader:
         return None
 
     def _indexed_position(self, segment: Segment) -> int:
-        """Return where the batch of the index's last entry begins if that entry makes sense, else 0."""
+        """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""
         data = self._files.read_bytes(segment.path(INDEX))
         if not data or len(data) % ENTRY_BYTES:
             return 0
@@ -235,7 +235,7 @@ class LogLoader:
         return position if segment.base_offset <= base_offset <= segment.base_offset + relative_offset else 0
 
     def _recover(self, segments: list[Segment]) -> int:
-        """Scan the log from the recovery point on. Returns its end."""
+        """Scans the log from the recovery point on. Returns its end."""
         if not segments:
             return 0
         first = self._first_to_scan(segments)
@@ -279,7 +279,7 @@ class LogLoader:
         return next_offset
 
     def _first_to_scan(self, segments: list[Segment]) -> int:
-        """Return the number of the segment with the recovery point. Those before it are sealed and synced."""
+        """Returns the index of the segment with the recovery point. Earlier segments are sealed and synced."""
         following = segments[1:]
         return sum(segment.base_offset <= self._recovery_point for segment in following)
 
@@ -301,7 +301,7 @@ class LogLoader:
     # producers
 
     def _load_producers(self, segments: list[Segment], log_start_offset: int, end_offset: int) -> None:
-        """Bring the producer state to `end_offset`, from the latest snapshot and the batches behind it."""
+        """Brings the producer state to `end_offset`, from the latest snapshot and the batches behind it."""
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
         if state.map_end_offset < end_offset:
@@ -318,16 +318,15 @@ class LogLoader:
 
 
 def _end_of(segment: Segment, position: int) -> tuple[int, int]:
-    """Return the next offset, and where the last whole batch ends."""
+    """Returns the next offset, and where the last whole batch ends."""
     return end_of_batches(segment.file(), position, segment.size, segment.base_offset)
 
 
 def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool) -> str | None:
-    """Return why the next segment, which begins at `following`, cannot follow on one that ends before `next_offset`;
-    None if it can.
+    """Returns why a segment that starts at `following` cannot follow one that ends before `next_offset`, or None.
 
-    After a power cut the name of a new segment may be there without the end of the one before, which was not synced
-    yet. That gap must not stay, because no replica would notice it. Any other gap is what compaction has left.
+    After a power failure a new segment may exist while the unsynced end of the previous one is lost. That gap must not
+    stay, because no replica would notice it. Any other gap comes from compaction.
     """
     if following is None or next_offset == following:
         return None

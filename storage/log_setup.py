@@ -29,8 +29,8 @@ def draw_jitter_ms(config: LogConfig, randrange: RandRange | None) -> int:
 
 
 def write_topic_id(files: Files, directory: str, topic_id: Uuid) -> None:
-    """Write the topic's id for a new log. Its first flush syncs the file; until then a power cut may leave no file, or
-    a part of one."""
+    """Writes the topic's id for a new log. Its first flush syncs the file; until then a power failure may leave no
+    file, or a part of one."""
     files.write_bytes(topic_id_path(directory), checkpoints.encode_partition_metadata(topic_id))
 
 
@@ -39,7 +39,7 @@ def topic_id_path(directory: str) -> str:
 
 
 def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid | None:
-    """Return what partition.metadata says. If there is no such file, write `topic_id` to it and return that."""
+    """Returns what partition.metadata says. If there is no such file, writes `topic_id` to it and returns that."""
     path = topic_id_path(directory)
     try:
         data = files.read_bytes(path)
@@ -60,7 +60,7 @@ def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid
 
 
 def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
-    """Read the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
+    """Reads the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
     try:
         data = files.read_bytes(f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
         return LeaderEpochs(checkpoints.decode_leader_epochs(data))
@@ -72,14 +72,15 @@ def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
 
 
 def remote_end_offset(files: Files, directory: str) -> int | None:
-    """Return the base offset of the first segment if the leader epochs begin before it, as those of a tiered log do."""
+    """Returns the base offset of the first segment if the leader epochs begin before it, as those of a tiered log
+    do."""
     epochs = read_leader_epochs(files, directory)
     first = min(base_offsets_of(files.list_dir(directory)), default=0)
     return first if epochs is not None and epochs.begin_before(first) else None
 
 
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment]) -> None:
-    """Find the epochs in the headers of all batches. They are marked as changed even if there are none, so that the
+    """Finds the epochs in the headers of all batches. They are marked as changed even if there are none, so that the
     file is written and this happens only once."""
     epochs.clear()
     for segment in segments:

@@ -61,11 +61,11 @@ class ReadableLog:
         min_one_batch: bool = True,
         wait: bool = True,
     ) -> LogSlice:
-        """Find the records from the batch that contains `start_offset` on, up to `max_bytes` and before `max_offset`.
+        """Finds the records from the batch that contains `start_offset` on, up to `max_bytes` and before `max_offset`.
 
         The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
         slice has it with `min_one_batch` and is empty without. Without `wait`, BlockingIOError is raised where the
-        answer lies on the disk. Raises ApiError with OFFSET_OUT_OF_RANGE or CORRUPT_MESSAGE.
+        response lies on the disk. Raises ApiError with OFFSET_OUT_OF_RANGE or CORRUPT_MESSAGE.
         """
         while True:
             segments = self.segments
@@ -160,7 +160,7 @@ class ReadableLog:
         min_one_batch: bool,
         wait: bool,
     ) -> LogSlice | None:
-        """Find the records in one segment; None if it has no batch at or behind the offset. Without `max_offset` all of
+        """Finds the records in one segment; None if it has no batch at or after the offset. Without `max_offset` all of
         it may be read."""
         segment = segments[number]
         place = segment.find(start_offset, wait=wait)
@@ -188,12 +188,12 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
-        """Return the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their
+        """Returns the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their
         markers."""
         return _aborted(self.segments, start_offset, upper_bound_offset)
 
     def aborted_in(self, log_slice: LogSlice, start_offset: int) -> list[AbortedTransaction]:
-        """Return the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
+        """Returns the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
         segments that the slice was found in: where compaction has replaced those since, the new ones know nothing of
         the aborted records that the slice still has."""
         segments, number = log_slice.segments, log_slice.number
@@ -205,7 +205,7 @@ class ReadableLog:
     def offset_for_timestamp(
         self, timestamp: int, *, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES
     ) -> TimestampAndOffset | None:
-        """Find the first record at or behind the log start whose timestamp is `timestamp` or later."""
+        """Finds the first record at or after the log start whose timestamp is `timestamp` or later."""
         while True:
             segments = self.segments
             try:
@@ -216,7 +216,7 @@ class ReadableLog:
     def offset_of_max_timestamp(
         self, *, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES
     ) -> TimestampAndOffset | None:
-        """Find the first record that has the largest timestamp of the log."""
+        """Finds the first record that has the largest timestamp of the log."""
         while True:
             segments = self.segments
             try:
@@ -233,7 +233,7 @@ class ReadableLog:
         return self.config.is_tiered and self.log_start_offset <= offset < self.segments[0].base_offset
 
     def earliest_offset(self, *, is_local: bool = True) -> TimestampAndOffset:
-        """Return the local start offset or the log start offset, with its leader epoch if that is known."""
+        """Returns the local start offset or the log start offset, with its leader epoch if that is known."""
         offset = self.local_start_offset if is_local else self.log_start_offset
         return TimestampAndOffset(NO_TIMESTAMP, offset, self.leader_epochs.epoch_for_offset(offset))
 
@@ -241,12 +241,12 @@ class ReadableLog:
         return TimestampAndOffset(NO_TIMESTAMP, self.log_end_offset, _epoch(self.leader_epochs.latest))
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Return where the epoch ends, as LeaderEpochs.end_offset_for does: (-1, -1) where nothing is known."""
+        """Returns where the epoch ends, as LeaderEpochs.end_offset_for does: (-1, -1) where nothing is known."""
         return self.leader_epochs.end_offset_for(epoch, self.log_end_offset)
 
 
 def floor_of(segments: Sequence[Segment], offset: int) -> int:
-    """Return the number of the segment that may hold `offset`: the last one whose base is not above it, else the
+    """Returns the number of the segment that may hold `offset`: the last one whose base is not above it, else the
     first."""
     if segments[-1].base_offset <= offset:
         return len(segments) - 1

@@ -1,8 +1,8 @@
 """Which segments of a log may go: a prefix of them, never one that the high watermark has not passed.
 
-Three rules, one after the other: below the log start offset (whatever the policy), then, with the policy `delete`,
-beyond retention.bytes and beyond retention.ms. Time goes by the largest timestamp in a segment, and only without any by
-the file's modification time, so a record from the future keeps its segment, and all behind it, alive (KAFKA-18929). The
+Three rules, one at a time: below the log start offset (whatever the policy), then, with the policy `delete`, beyond
+retention.bytes and beyond retention.ms. Time goes by the largest timestamp in a segment, and only without any by the
+file's modification time, so a record from the future keeps its segment, and all behind it, alive (KAFKA-18929). The
 active segment goes too, if it is not empty; the log then begins a new one first. By the first rule it goes only on a
 full disk. Kafka's counterpart: UnifiedLog.deleteOldSegments.
 """
@@ -34,7 +34,7 @@ def count_deletable(
     now_ms: int,
     is_disk_full: bool = False,
 ) -> int:
-    """Return how many of the first segments may be deleted. This may read time indexes, and works on any thread."""
+    """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread."""
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
         return _count_prefix(rest, rule, high_watermark, log_end_offset)
@@ -73,7 +73,7 @@ def _older_than(retention_ms: int, now_ms: int) -> Rule:
         timestamp = segment.largest_timestamp()
         if timestamp > now_ms + _CLOCKS_APART_MS and not segment.is_future_logged:
             segment.is_future_logged = True
-            logger.warning("%r has timestamps of the future (%d) and cannot expire", segment, timestamp)
+            logger.warning("%r has timestamps in the future (%d) and cannot expire", segment, timestamp)
         return now_ms - timestamp > retention_ms
 
     return is_old

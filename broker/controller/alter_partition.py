@@ -126,7 +126,7 @@ def _refusal(
         return ErrorCode.INVALID_UPDATE_VERSION, f"the partition epoch is {partition.partition_epoch}"
     members = [member for member, _ in new_isr]
     if not is_valid_isr(partition.replicas, members) or partition.leader not in members:
-        return ErrorCode.INVALID_REQUEST, "it is no set of replicas with the leader in it"
+        return ErrorCode.INVALID_REQUEST, "it is not a set of replicas that includes the leader"
     if data.leader_recovery_state not in (RECOVERED, RECOVERING):
         return ErrorCode.INVALID_REQUEST, "the recovery state is unknown"
     if data.leader_recovery_state == RECOVERING and len(members) > 1:
@@ -153,7 +153,7 @@ def assign_replicas_to_directories(
     view: ControllerView, request: AssignReplicasToDirsRequest
 ) -> Steps[ControllerResult[AssignReplicasToDirsResponse]]:
     if not view.image.features.metadata_version.is_directory_assignment_supported:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not know directories.")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This metadata.version does not support directory assignments.")
     check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
     broker = view.image.cluster.brokers[request.broker_id]
     records: list[VersionedRecord] = []

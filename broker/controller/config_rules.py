@@ -133,7 +133,7 @@ class NodeConfigRules:
                 self._layers.check_topic(config, old_config)
             case ResourceType.BROKER:
                 if resource.name and not resource.name.isdecimal():
-                    raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is no node id.")
+                    raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is not a node id.")
                 _check_broker(config, old_config, is_cluster_default=not resource.name)
             case ResourceType.GROUP:
                 if not resource.name:

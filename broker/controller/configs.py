@@ -155,12 +155,12 @@ def _check_resource(resource: ConfigResource, count: int) -> None:
         raise ApiError(ErrorCode.INVALID_REQUEST, "The request names this resource more than once.")
     if resource.type == ResourceType.TOPIC:
         if not resource.name:
-            raise ApiError(ErrorCode.INVALID_REQUEST, "There is no default of all topics to be set.")
+            raise ApiError(ErrorCode.INVALID_REQUEST, "A default configuration for all topics cannot be set.")
         problem = topic_name_problem(resource.name)
         if problem is not None:
             raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
     if resource.type == ResourceType.BROKER_LOGGER:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "Log levels belong to a broker, which keeps them to itself.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Log levels must be set on the broker itself.")
 
 
 def operate(
@@ -172,7 +172,7 @@ def operate(
     if operation == ConfigOperation.SET:
         return value
     if operation not in (ConfigOperation.APPEND, ConfigOperation.SUBTRACT):
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"{operation} is no operation on a key.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"{operation} is not a valid config operation.")
     if not rules.is_list(resource_type, key):
         raise ApiError(ErrorCode.INVALID_CONFIG, f"Nothing can be added to or taken from {key}: it is not a list.")
     if current is None:

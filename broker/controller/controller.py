@@ -285,7 +285,7 @@ class Controller:
     ) -> Steps[None]:
         try:
             if _is_late(request):
-                raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request left no time to fulfil it")
+                raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request timed out before it started")
             handler = _HANDLERS.get(type(request))
             if handler is not None:
                 decided = handler(self, request, request_context)

@@ -119,7 +119,7 @@ def records_without(view: ControllerView, broker_id: int) -> Steps[list[Versione
 
 def elect_leaders(view: ControllerView, request: ElectLeadersRequest) -> Steps[ControllerResult[ElectLeadersResponse]]:
     if request.election_type not in (PREFERRED_ELECTION, UNCLEAN_ELECTION):
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"{request.election_type} is no type of election.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"{request.election_type} is not a valid election type.")
     election = ElectionType.UNCLEAN if request.election_type == UNCLEAN_ELECTION else ElectionType.PREFERRED
     records: list[VersionedRecord] = []
     response = ElectLeadersResponse()

@@ -58,7 +58,7 @@ SCANNED_AT_ONCE: Final = 500
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
-"""How many threads create logs in one directory: its file system merges what several threads want synced."""
+"""The number of threads that create logs in one directory. The file system merges concurrent syncs."""
 CREATE_RETRY_S: Final = 1.0
 """The delay before retrying logs that could not be created on a full disk."""
 DELETE_TOPIC: Final = "delete the topic"
@@ -97,7 +97,7 @@ class ReplicaPublisher:
         clock: Clock,
         executor: Executor,
     ) -> None:
-        """`assign_directory` is told in which log directory a replica lies, if the metadata says otherwise."""
+        """`assign_directory` is called with a replica's log directory if it differs from the metadata."""
         self._node_id = node_id
         self._manager = manager
         self._directories = manager.directories
@@ -284,13 +284,13 @@ class ReplicaPublisher:
         if partition_log is None:
             return False
         if partition_log.topic_id is None and self._has_unknown_topic(partition_log):
-            logger.warning("%s holds records of an unknown topic; it is set aside", partition_log.directory)
+            logger.warning("%s holds records of an unknown topic; it is renamed as stray", partition_log.directory)
             self._mark_stray(name)
             return False
         if partition_log.topic_id is None:
             partition_log.assign_topic_id(wanted.topic_id)
         if partition_log.topic_id != wanted.topic_id:
-            logger.warning("%s belongs to another topic of this name; it is set aside", partition_log.directory)
+            logger.warning("%s belongs to another topic of this name; it is renamed as stray", partition_log.directory)
             self._mark_stray(name)
             return False
         self._host(wanted, partition_log)
@@ -420,12 +420,12 @@ class ReplicaPublisher:
         strays = [name for name in self._directories.logs if self._manager.find(*name) is None]
         slicer = TimeSlicer(self._clock)
         for name in strays:
-            logger.warning("%s is no partition of this broker; its log is set aside", name)
+            logger.warning("%s is not a partition of this broker; its log is renamed as stray", name)
             self._mark_stray(name)
             await slicer.pause()
         while self._directories.duplicate_logs:
             directory = self._directories.duplicate_logs[-1].directory
-            logger.warning("%s belongs to another topic of this name; it is set aside", directory)
+            logger.warning("%s belongs to another topic of this name; it is renamed as stray", directory)
             try:
                 self._checkpoint(self._directories.mark_duplicate_stray(self._clock.wall_ms()))
             except StorageError as error:

@@ -3,9 +3,9 @@
 The coordinator of a key is the leader of a partition of `__share_group_state`, which the metadata names. The first call
 has that topic created. The coordinator of this node is called without a connection.
 
-Each key has one call under way, and the others wait in their order. Writes that wait together become one write. A call
-is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. A repetition does no harm, because the
-coordinator never moves a position back for it. Counterparts: DefaultStatePersister, PersisterStateManager.
+Each key has one call in progress, and the others wait in their order. Writes that wait together become one write. A
+call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. A repetition does no harm,
+because the coordinator never moves a position back for it. Counterparts: DefaultStatePersister, PersisterStateManager.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ PATIENCE_S: Final = 20.0
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
 WAITING_MAX: Final = 10_000
-"""So many calls may wait for one key."""
+"""This many calls may wait for one key."""
 MERGED_BATCHES_MAX: Final = 10_000
 
 _PASSING: Final = frozenset(
@@ -91,7 +91,7 @@ class StatePersister:
         self._alarms = alarms
         self._clock = clock
         self._queues: dict[SharePartitionKey, deque[_Pending]] = {}
-        """The first call of each queue is under way."""
+        """The first call of each queue is in progress."""
         self._remotes: dict[int, RemoteCoordinator] = {}
         self._is_closed = False
 

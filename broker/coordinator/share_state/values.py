@@ -49,7 +49,7 @@ class StateBatch(NamedTuple):
 
 
 class StateResult(NamedTuple):
-    """The answer to any call. A call leaves the fields that do not concern it at their defaults."""
+    """The response to any call. A call leaves the fields that do not concern it at their defaults."""
 
     error: ErrorCode = ErrorCode.NONE
     message: str | None = None

@@ -119,7 +119,7 @@ class DirectoryMoves:
             raise ApiError(ErrorCode.POLICY_VIOLATION, "a copy of a tiered log would lack its old leader epochs")
         if self._directories.offline:
             # The partition may have a future log there.
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "no move begins while a log directory is offline")
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "no move can start while a log directory is offline")
         self._begin(_Move(replica, path, previous=None if under_way is None else under_way.task))
 
     def _check_target(self, topic_partition: TopicPartition, path: str) -> None:
@@ -127,7 +127,7 @@ class DirectoryMoves:
             raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic's name is too long for a future log")
         directory = self._directories.directories.get(path)
         if directory is None:
-            raise ApiError(ErrorCode.LOG_DIR_NOT_FOUND, f"{path} is none of log.dirs")
+            raise ApiError(ErrorCode.LOG_DIR_NOT_FOUND, f"{path} is not in log.dirs")
         if not directory.is_online:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{path} is offline")
 
@@ -143,7 +143,7 @@ class DirectoryMoves:
     # Starting.
 
     def resume(self, replica: Replica) -> None:
-        """Goes on with a move that was under way when the node stopped."""
+        """Continues with a move that was in progress when the node stopped."""
         future = self._directories.future_logs.get(replica.topic_partition)
         if future is None or replica.topic_partition in self._moves:
             return
@@ -170,7 +170,7 @@ class DirectoryMoves:
             return None
         if assigned is not None and not is_reserved_directory(assigned) and directories.by_id(assigned) is None:
             return None
-        logger.warning("%s was about to become the log of the partition; it does", future.directory)
+        logger.warning("%s is now the log of the partition: its interrupted move is complete", future.directory)
         self._write(directories.replace_with_future(topic_partition, self._manager.clock.wall_ms()))
         return future
 
@@ -268,7 +268,7 @@ class DirectoryMoves:
         if is_change or directory.is_checkpoint_due:
             await self._manager.checkpoints.write(move.path, [future])
             if directory.is_checkpoint_due:
-                raise TransientStorageError(move.path, "there is no room for where logs begin")
+                raise TransientStorageError(move.path, "there is no disk space for the log start offset checkpoint")
         return is_change
 
     async def _create(self, move: _Move) -> Log:
@@ -363,7 +363,7 @@ class DirectoryMoves:
     def _set_aside(self, future: Log) -> None:
         """Keeps the future log under a stray name, because it may be the only copy: the node may have crashed right
         after renaming the old log."""
-        logger.warning("%s belongs to no partition of this broker; it is set aside", future.directory)
+        logger.warning("%s belongs to no partition of this broker; it is renamed as stray", future.directory)
         self._remove(self._directories.mark_stray, future.topic_partition)
 
     def _delete(self, topic_partition: TopicPartition) -> None:

@@ -1,14 +1,13 @@
-"""The fetcher of what is followed from one leader, over a connection of its own.
+"""The replica fetcher for one leader, with its own connection.
 
-It goes round: cut logs that have parted from the leader's, ask for offsets where needed, let what was appended be
-synced where that counts, fetch, append. What to do is decided by `state_machine.py`; here it is done, one step after
-the other, each partition on its own replica. The leader is found by its id in the metadata, each time anew, so one that
-comes back elsewhere is found there.
+Each iteration truncates diverged logs, looks up offsets if needed, waits for required syncs, fetches and appends.
+`state_machine.py` makes the decisions, and this module executes them. The leader's endpoint is looked up in the
+metadata each time, so a leader that returns at another address is found.
 
-A fetch may wait at the leader for half a second, and partitions that come to be followed meanwhile must not wait with
-it: producers may be waiting for them, since an election is what brings them. Such a fetch is given up, connection and
-session with it, unless its answer is due within a moment. The next one has to name all partitions again, and where one
-comes, others mostly follow: fetches wait briefly at first, and longer the longer nothing has come.
+A fetch may wait half a second at the leader, but newly added partitions must not: they come with an election, so
+producers may be waiting. Such a fetch is abandoned, with its connection and session, unless its response is due very
+soon. The next fetch must list all partitions again, and new partitions tend to arrive in bursts, so the wait starts
+short and grows while none are added.
 
 Counterpart: ReplicaFetcherThread, RemoteLeaderEndPoint.
 """
@@ -50,9 +49,9 @@ logger = logging.getLogger(__name__)
 LATEST: Final = -1
 EARLIEST: Final = -2
 GRACE_S: Final = 0.005
-"""How long an answer may take to come by itself before the fetch is given up for partitions that are new."""
+"""How long to wait for a response before abandoning the fetch in favor of new partitions."""
 PATIENCE_S: Final = 0.05
-"""An answer that is due within this time is waited for all the same."""
+"""A response that is due within this time is waited for anyway."""
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
 """How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
@@ -123,7 +122,7 @@ class ReplicaFetcher:
         self._task.cancel()
         return self._task
 
-    # Going round.
+    # The fetch loop.
 
     async def _run(self) -> None:
         try:
@@ -154,7 +153,7 @@ class ReplicaFetcher:
     def _log_failure(self, error: Exception) -> None:
         level = logging.INFO if self._failures == 0 else logging.DEBUG
         logger.log(level, "%s: broker %d cannot be fetched from: %s", self, self.leader_id, error or repr(error))
-        if not isinstance(error, OSError):  # else it is told elsewhere whom this node cannot reach
+        if not isinstance(error, OSError):  # connection failures are logged elsewhere
             self._peer_errors.report(self, f"broker {self.leader_id}", f"cannot be fetched from: {error}")
 
     async def _round(self) -> None:
@@ -190,8 +189,8 @@ class ReplicaFetcher:
             self._idle = None
 
     async def _until_synced(self) -> None:
-        """Waits until what has to be on disk before the next fetch is there. Partitions that need not wait for it do
-        all the same, rather than be fetched by themselves: everything is synced together, and seldom slowly."""
+        """Waits for the syncs that must precede the next fetch. Other partitions wait too instead of being fetched
+        separately, because logs are synced together and usually quickly."""
         end_s = self._clock.monotonic() + SYNC_WAIT_S
         while (waiting := self.machine.unsynced) and (left_s := end_s - self._clock.monotonic()) > 0:
             for state in waiting:
@@ -202,7 +201,7 @@ class ReplicaFetcher:
                     self.machine.synced(state.key)
             await self._pause(left_s)
 
-    # Asking the leader.
+    # Requests to the leader.
 
     def _connect(self) -> LeaderConnection:
         endpoint = self._fetchers.endpoint_of(self.leader_id)
@@ -216,7 +215,7 @@ class ReplicaFetcher:
         return self._connection
 
     async def _fetch(self, request: FetchRequest) -> FetchResponse | None:
-        """Asks the leader. Returns None if the fetch was given up for partitions that are new."""
+        """Sends the fetch. Returns None if it was abandoned in favor of new partitions."""
         settings = self._settings
         request.replica_state = FetchRequest.ReplicaState(
             replica_id=settings.broker_id, replica_epoch=self._fetchers.broker_epoch()
@@ -243,8 +242,8 @@ class ReplicaFetcher:
         return response
 
     def _wait_ms(self, now_s: float) -> int:
-        """Returns how long the fetch may wait at the leader, which is no longer than until the pause of a partition is
-        over. It is not to wait at all if there was no room in it for all that is new."""
+        """Returns the fetch's maximum wait, which ends with the first partition's backoff. It is 0 if not all new
+        partitions fit in the request."""
         if self.machine.has_news:
             return 0
         wait_s = max(SHORTEST_WAIT_S, (now_s - self._last_came_s) * WAIT_GROWTH)
@@ -254,8 +253,8 @@ class ReplicaFetcher:
         return min(self._settings.wait_max_ms, round(wait_s * 1000))
 
     async def _look_up(self, states: Sequence[FetchState]) -> None:
-        """Asks the leader where the logs end, and then where they begin. The order matters, since what lies between the
-        two answers only grows."""
+        """Asks the leader where the logs end, and then where they begin. The order matters, since both offsets only
+        grow."""
         ends = await self._offsets(states, LATEST)
         starts = await self._offsets(states, EARLIEST)
         now_s = self._clock.monotonic()
@@ -309,11 +308,11 @@ class ReplicaFetcher:
         missing = ListOffsetsResponse.ListOffsetsPartitionResponse(error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return {state: found.get(state.replica.topic_partition, missing) for state in states}
 
-    # Taking what comes.
+    # Handling responses.
 
     async def _take(self, response: FetchResponse, *, is_full: bool) -> None:
-        """Takes the leader's answer. With `is_full` it answers a request that named everything, as comes after a
-        session that has ended."""
+        """Handles the leader's response. `is_full` means that the request listed all partitions, as it does for a new
+        session."""
         code, partitions = self.machine.answered(response)
         if code != ErrorCode.NONE:
             if is_full:
@@ -331,9 +330,9 @@ class ReplicaFetcher:
 
     def _log_partition_error(self, state: FetchState, code: int) -> None:
         partition, name = state.replica.topic_partition, error_code(code).name
-        logger.debug("%s: broker %d answers with %s", partition, self.leader_id, name)
+        logger.debug("%s: broker %d responds with %s", partition, self.leader_id, name)
         if state.failures > 3:
-            cause = f"lets partitions not be fetched: {name}"
+            cause = f"rejects fetches of partitions: {name}"
             self._peer_errors.report(
                 (self, code), f"broker {self.leader_id}", cause, detail=f", {partition} among them"
             )
@@ -360,19 +359,19 @@ class ReplicaFetcher:
         except Exception:
             if not replica.is_stopped:
                 raise
-            return  # It has been told, and the replica is offline.
+            return  # The failure has been reported, and the replica is offline.
         if machine.is_current(state):
             self._quota.record_of(replica.topic_partition, len(records or b""))
             replica.learn(data.high_watermark, data.log_start_offset)
             machine.appended(state, data.high_watermark, self._clock.monotonic(), is_cut_short=is_cut_short)
 
     async def _append_records(self, state: FetchState, records: Any) -> bool:
-        """Appends what came. Returns False if none of it could be used."""
+        """Appends the fetched records. Returns False if none could be used."""
         replica, now_ms = _replica(state), self._clock.wall_ms()
         try:
             return await _size_of(replica.append_as_follower(records, state.leader_epoch, now_ms)) > 0
         except UnexpectedAppendOffsetError as error:
-            # At once, with the records at hand: what comes before the leader's first offset cannot be fetched again.
+            # Retry now with these records: those before the leader's log start offset cannot be fetched again.
             self.machine.overlapped(state, error.first_offset)
         await self._truncate(state)
         try:
@@ -407,17 +406,17 @@ class ReplicaFetcher:
             self.machine.truncated(state)
 
     async def _lower_checkpoint(self, replica: Replica, cut: Truncation) -> None:
-        """Lowers the recovery point on disk before the log is cut, since what takes the place of the records is not on
-        disk yet."""
+        """Lowers the checkpointed recovery point before truncating, because the records that replace the tail will not
+        be synced yet."""
         manager, partition_log = self._manager, replica.log
         directory = manager.directories.of(partition_log)
         job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
         while not replica.is_stopped:
-            # Without news there may still be one on its way that says the same: to be waited for in the lane.
+            # Even without changes, an earlier write of the same data may be in progress, so wait for the lane.
             await manager.run_in_order(partition_log.log_dir, _nothing if job is None else job.run)
             if directory.is_checkpoint_due:
-                raise TransientStorageError(partition_log.log_dir, "there is no room for its checkpoint")
-            # Meanwhile a sync may have ended that was under way, and another checkpoint been made that tells of it.
+                raise TransientStorageError(partition_log.log_dir, "there is no disk space for its checkpoint")
+            # A running sync may have finished meanwhile, and another checkpoint may have recorded it.
             job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
             if job is None:
                 return

@@ -46,7 +46,7 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 COPIED_BYTES_MAX: Final = 16 * 1024
 """Ranges up to this size are copied into the response, which is cheaper than sending them separately."""
 
-# Shared by all answers that do not set them; nothing ever changes these.
+# Shared by all responses that do not set them; nothing ever changes these.
 _NO_DIVERGENCE: Final = shared_default(PartitionData, "diverging_epoch")
 _NO_LEADER: Final = shared_default(PartitionData, "current_leader")
 _NO_SNAPSHOT: Final = shared_default(PartitionData, "snapshot_id")
