@@ -1,18 +1,18 @@
-"""The log directories of a node: what is in them, who may use them, and what happens when one fails.
+"""The log manager: a node's log directories, with their logs, locks, checkpoints and failure handling.
 
     .reserve                                              space for a full disk; see disk_space.py
-    meta.properties, .lock, .kafka_cleanshutdown          whose directory this is, who has it, how it was left
+    meta.properties, .lock, .kafka_cleanshutdown          identity, lock, clean shutdown marker
     recovery-point-offset-checkpoint, log-start-offset-checkpoint, replication-offset-checkpoint,
     cleaner-offset-checkpoint
     <topic>-<partition>/                                  the logs; other names in directory_names.py
 
-Owns the map of partitions to logs over all directories; the metadata log is not among them. Starts no threads: what
-waits for the disk is a job, run by the caller on an executor, `run` there and `done` back on the owner's thread. Jobs
-of one directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane a
+Owns the map of partitions to logs over all directories; the metadata log is not among them. Starts no threads: blocking
+work is returned as a job, which the caller runs on an executor and completes on the owner's thread. Jobs of one
+directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane per
 directory.
 
-What a checkpoint on disk says must never be newer than the log it is read for: before a log is truncated below it, or
-recreated under an old name, it is rewritten (`checkpoint_before_truncation`, `begin_create`). So recovery may trust it.
+A checkpoint on disk must never be newer than the log it is read for: before a log is truncated below it, or recreated
+under an old name, it is rewritten (`checkpoint_before_truncation`, `begin_create`). So recovery may trust it.
 
 A directory that fails goes offline with all its logs; the others continue. Kafka's counterpart: LogManager; KIP-112,
 KIP-858.
@@ -416,8 +416,7 @@ class LogDirectories:
 
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
         """Renames the log's directory, for `take_deletions` to remove later. Returns the log directory it was in. The
-        checkpoints of that one still name the log, and the caller has them written again some time, for any number of
-        logs at once.
+        checkpoints of that one still name the log, and the caller rewrites them later, for any number of logs at once.
 
         Returns None if there is no such log; raises StorageError if it may be in a directory that is offline.
         """

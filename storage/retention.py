@@ -1,10 +1,10 @@
-"""Which segments of a log may go: a prefix of them, never one that the high watermark has not passed.
+"""Log retention: selects the segments to delete. They are a prefix of the log, entirely below the high watermark.
 
-Three rules, one at a time: below the log start offset (whatever the policy), then, with the policy `delete`, beyond
-retention.bytes and beyond retention.ms. Time goes by the largest timestamp in a segment, and only without any by the
-file's modification time, so a record from the future keeps its segment, and all behind it, alive (KAFKA-18929). The
-active segment goes too, if it is not empty; the log then begins a new one first. By the first rule it goes only on a
-full disk. Kafka's counterpart: UnifiedLog.deleteOldSegments.
+Three rules apply in order: below the log start offset (under any policy), then, with the policy `delete`, beyond
+retention.bytes and beyond retention.ms. A segment's age comes from its largest timestamp or, if it has none, from the
+file's modification time, so a record from the future keeps its segment, and all later ones, alive (KAFKA-18929). A
+non-empty active segment can be deleted too, and the log then rolls first. The first rule deletes it only on a full
+disk. Kafka's counterpart: UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations

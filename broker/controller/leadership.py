@@ -84,8 +84,9 @@ def leader_and_isr_records(
     """Returns the changes of `partitions` when one broker leaves them or comes back.
 
     The image still shows the broker as it was, so the broker to add counts as alive and the one to remove as dead. A
-    broker that shut down uncleanly may have lost what it acknowledged, so it leaves the ELR, too. Replicas of the
-    broker to remove that are assigned to one of `lost_directories` are marked as lost."""
+    broker that shut down uncleanly may have lost acknowledged records, so it leaves the ELR, too. Replicas of the
+    broker to remove that are assigned to one of `lost_directories` are marked as lost.
+    """
     gone = (broker_to_remove, broker_shut_down_uncleanly)
 
     def is_acceptable(broker_id: int) -> bool:

@@ -1,8 +1,8 @@
-"""One change of one partition: its leader, its ISR and its replicas, in one PartitionChangeRecord.
+"""Builds a PartitionChangeRecord: one change to a partition's leader, ISR and replicas.
 
-The caller says what the ISR, the replicas and the rest shall become; `build` completes a reassignment that has become
-possible, elects a leader where the current one no longer qualifies, keeps the eligible leader replicas, and returns a
-record of exactly what changes, or None. Rules kept here:
+The caller sets the target ISR, replicas and so on; `build` completes a reassignment that has become possible, elects a
+leader where the current one no longer qualifies, keeps the eligible leader replicas, and returns a record of only the
+changed fields, or None. Invariants:
 
 - a new leader comes from the ISR, or from the ELR if the ISR is empty; from anywhere only by an unclean election, which
   shrinks the ISR to it and marks it as recovering;
@@ -11,7 +11,7 @@ record of exactly what changes, or None. Rules kept here:
 - if the ISR and the ELR are empty, every candidate has stopped uncleanly. The last known leader is then elected, but
   never with a log that was created again;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
-- without ELR, the last member of the ISR is never removed: that ISR is all that knows what was acknowledged.
+- without ELR, the last member of the ISR is never removed: only that replica is known to have all acknowledged records.
 
 Counterpart: PartitionChangeBuilder, PartitionReassignmentReplicas, PartitionReassignmentRevert (KIP-455, KIP-966).
 """

@@ -426,7 +426,7 @@ class FetchSessions:
         return session
 
     def finish_next(self, session: FetchSession, fetched: Iterable[Fetched]) -> None:
-        """Records a request that `find_next` has found, and of the partitions in its response."""
+        """Updates the session for a request that `find_next` has matched, and for the partitions in its response."""
         self._touch(session)
         session.epoch = next_epoch(session.epoch)
         for topic, partition, high_watermark, _, log_start_offset, size, _ in fetched:
