@@ -24,6 +24,10 @@ TOPIC = requests.TOPIC_OF_COMMITS
 SETTINGS = {"offsets.topic.num.partitions": "1", "metadata.max.idle.interval.ms": "2000"}
 
 
+def find_replica(machine):
+    return machine.node.broker.replicas.find(TOPIC, 0)
+
+
 class Cluster(VirtualCluster):
     def __init__(self, size):
         super().__init__(size, SETTINGS)
@@ -32,7 +36,7 @@ class Cluster(VirtualCluster):
 
     async def ask_leader(self, request, version, response_type):
         def leaders():
-            replicas = [(each, each.node.broker.replicas.find(TOPIC, 0)) for each in self.machines]
+            replicas = [(each, find_replica(each)) for each in self.machines]
             return [each for each, replica in replicas if replica is not None and replica.state.is_leader]
 
         await self.until(leaders)
@@ -141,7 +145,7 @@ def test_a_follower_with_a_full_disk_frees_it_and_catches_up(remedy, caplog):
         await cluster.create_topic()
         for _ in range(25):
             assert not (await cluster.produce()).error_code
-        leader = cluster.machines[0].node.broker.replicas.find(TOPIC, 0)
+        leader = find_replica(cluster.machines[0])
         assert follower.id not in leader.state.isr
         assert cluster.free_bytes()[2] > RESERVE // 2 * 0.8
         assert [bool(each) for each in await cluster.usable_bytes()] == [True, True, False]

@@ -41,6 +41,7 @@ def count_reachable(root: object) -> Counter[str]:
         value, path = queue.popleft()
         if isinstance(value, dict | list | set | deque):
             counts[path] += len(value)
+        children: list[tuple[object, str]]
         if isinstance(value, types.FunctionType):
             children = [(cell, path) for cell in value.__closure__ or ()]
         elif type(value).__module__.startswith(PACKAGES):
@@ -85,6 +86,7 @@ def test_churn_leaves_nothing_behind():
     async def churn(load):
         await load.run(ROUNDS, 0.5)
         await asyncio.sleep(EXPIRY_S)
+        assert machine.life is not None
         machine.life.tasks[:] = [each for each in machine.life.tasks if not each.done()]
         return count_reachable(machine.node) + count_cached()
 
