@@ -104,8 +104,8 @@ class TieredCluster(VirtualCluster):
         return (await (await self.client()).ask(request, 8, ListOffsetsResponse)).topics[0].partitions[0].offset
 
 
-def test_restarts_retention_and_delete_records_leave_it_alone():
-    cluster = TieredCluster(1, SETTINGS)
+def test_restarts_retention_delete_records_and_moves_leave_it_alone():
+    cluster = TieredCluster(1, {**SETTINGS, "log.dirs": f"{DATA},/other"})
     (machine,) = cluster.machines
 
     async def test():
@@ -113,6 +113,9 @@ def test_restarts_retention_and_delete_records_leave_it_alone():
         assert await cluster.configure({"retention.ms": "1", "retention.bytes": "1"}) == ErrorCode.NONE
         assert await cluster.configure({"cleanup.policy": "compact"}) == ErrorCode.INVALID_CONFIG
         assert await cluster.delete_records(END) == ErrorCode.POLICY_VIOLATION
+        assert machine.node is not None
+        with pytest.raises(ApiError, match="tiered"):
+            machine.node.broker.replicas.moves.move(NAME, "/other")
         await asyncio.sleep(70)
         machine.end(with_power=False)
         await asyncio.sleep(1)

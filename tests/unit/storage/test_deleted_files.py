@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from protocol.ids import TopicPartition
+from protocol.ids import TopicPartition, Uuid
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from storage.directory import LogDirectories
@@ -46,10 +46,10 @@ def delete_log(directories):
 
 @pytest.mark.parametrize("delete", [apply_retention, truncate, delete_log])
 def test_no_deleted_file_stays_open(tmp_path, delete):
-    directories = LogDirectories(DiskFiles(), [str(tmp_path)], new_uuid=lambda: os.urandom(16))
+    directories = LogDirectories(DiskFiles(), [str(tmp_path)], new_uuid=lambda: Uuid(os.urandom(16)))
     directories.open()
     directories.load(lambda _: LogConfig(), NOW)
-    log = directories.create(NAME, b"t" * 16, LogConfig(), NOW)
+    log = directories.create(NAME, Uuid(b"t" * 16), LogConfig(), NOW)
     for offset in range(2):
         log.roll(NOW)
         batch = build_batch([Record(offset, NOW, None, b"value")], partition_leader_epoch=0)
