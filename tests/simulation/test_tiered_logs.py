@@ -53,6 +53,7 @@ class TieredCluster(VirtualCluster):
             for name in machine.disk.list_dir(LOG):
                 if name[:20].isdigit() and int(name[:20]) < LOCAL_START:
                     machine.disk.remove(f"{LOG}/{name}")
+            machine.disk.sync_dir(LOG)
         assert self.stored_starts() == {(START, START)}
         await self.start(*self.machines)
 
