@@ -1,8 +1,8 @@
-/* Record batches of the current format: their header, their checksum, and the fields of their records.
- * protocol/records/batch.py shows where everything is.
+/* Record batches of the current format: the header, the checksum and the record fields. protocol/records/batch.py
+ * shows the layout.
  */
 
-/* What the header of a batch says. */
+/* The fields of a batch header. */
 typedef struct {
     const uint8_t *header;
     int64_t base_offset;
@@ -45,7 +45,7 @@ static inline Batch read_header(const uint8_t *header)
     };
 }
 
-/* Take a whole batch, of any format; 0 if there is none. */
+/* Reads a complete batch of any format. Returns 0 if there is none. */
 static inline int take_batch(Cursor *from, Batch *batch)
 {
     Cursor rest = *from;
@@ -64,7 +64,7 @@ static Cursor records_of(const Batch *batch)
     return (Cursor){batch->header + BATCH_HEADER_BYTES, batch->header + BATCH_PREFIX_BYTES + batch->length};
 }
 
-/* The CRC-32C of some bytes, by the function that Python uses for it; -1 with an exception if that fails. */
+/* Returns the CRC-32C, using Python's function for it, or -1 with an exception. */
 static int64_t checksum(PyObject *crc32c, const uint8_t *bytes, int64_t size)
 {
     PyObject *view = PyMemoryView_FromMemory((char *)bytes, (Py_ssize_t)size, PyBUF_READ), *zero = PyLong_FromLong(0);
@@ -78,7 +78,7 @@ static int64_t checksum(PyObject *crc32c, const uint8_t *bytes, int64_t size)
     return value;
 }
 
-/* 1 if the checksum of a batch is right, 0 if not, -1 with an exception. */
+/* Returns 1 if a batch's checksum is valid, 0 if not, or -1 with an exception. */
 static int is_sound(PyObject *crc32c, const Batch *batch)
 {
     int64_t found = checksum(crc32c, batch->header + CRC_COVERS_FROM,

@@ -1,9 +1,9 @@
-/* The inner loops of compaction: keys of a log into a map, and the records that stay out of batches. Included by _native.c.
+/* The inner loops of compaction: building the key map and filtering batches. Included by _native.c.
  *
- * storage/compaction/key_map.py has their pure twins, and tells what they mean; this file holds no rule that those do not
- * have. `map_batches` and `filter_batches` take as many batches of a piece of a segment as are plain: of the current format,
- * sound, not compressed, in no transaction. They stop before any other, which Python then looks at, and says what is wrong
- * with it. The map is one buffer of Python's, which begins with a KeyMap. Nobody but these functions reads it.
+ * storage/compaction/key_map.py documents the Python versions, which have the same rules. `map_batches` and
+ * `filter_batches` process a piece of a segment as long as its batches are plain: in the current format, valid,
+ * uncompressed and not transactional. They stop before any other batch, which Python then handles. The map is one
+ * Python buffer that starts with a KeyMap, and only these functions read it.
  */
 
 typedef struct {
@@ -61,7 +61,7 @@ static inline void hash_key(const uint64_t secret[2], const uint8_t *key, size_t
     SIP_ROUND;
     SIP_ROUND;
     hash[1] = v0 ^ v1 ^ v2 ^ v3;
-    /* Zeros are an empty entry. */
+    /* All zeros marks an empty entry. */
     hash[1] |= !(hash[0] | hash[1]);
 }
 
@@ -71,7 +71,7 @@ static inline Entry *first_entry(KeyMap *map, const uint64_t hash[2])
     return entries + ((hash[0] >> 32) * map->slots >> 32);
 }
 
-/* The entry of a key, or the empty one where it belongs. A map is never full, so there is one. */
+/* Returns a key's entry, or the empty one where it belongs. The map is never full, so one exists. */
 static inline Entry *find_entry(KeyMap *map, Entry *entry, const uint64_t hash[2])
 {
     Entry *entries = (Entry *)((uint8_t *)map + MAP_HEADER_BYTES), *end = entries + map->slots;
@@ -81,7 +81,7 @@ static inline Entry *find_entry(KeyMap *map, Entry *entry, const uint64_t hash[2
     return entry;
 }
 
-/* A record, as far as compaction looks at it. */
+/* The fields of a record that compaction needs. */
 typedef struct {
     const uint8_t *start;
     const uint8_t *body;
@@ -97,7 +97,7 @@ typedef struct {
     Entry *entry;
 } Seen;
 
-/* 0 if there is no sound record whose offset follows on `last_delta`. */
+/* Returns 0 unless there is a valid record with an offset after `last_delta`. */
 static inline int see_record(Cursor *payload, const Batch *batch, int64_t last_delta, Seen *seen)
 {
     Cursor record;
@@ -113,10 +113,10 @@ static inline int see_record(Cursor *payload, const Batch *batch, int64_t last_d
            take_nullable(&record, &seen->value, &seen->value_length) && walk_headers(&record) == SOUND;
 }
 
-/* Records are looked at in blocks: the memory of all their entries is asked for before the first is used. */
+/* Records are processed in blocks, so that all their map entries can be prefetched. */
 enum { BLOCK_RECORDS = 32 };
 
-/* See the next records, and ask for the entries of their keys. Returns how many there are; -1 if one is malformed. */
+/* Reads the next records and prefetches their entries. Returns their number, or -1 if one is malformed. */
 static inline int see_block(KeyMap *map, Cursor *payload, const Batch *batch, int64_t *last_delta, int64_t left,
                             int64_t keys_from, int64_t keys_until, Seen *block)
 {
@@ -138,7 +138,7 @@ static inline int see_block(KeyMap *map, Cursor *payload, const Batch *batch, in
 
 enum { MALFORMED = -1, COMPLETE = 0, FULL = 1 };
 
-/* Put the keys of a batch into the map. `*end_offset` is then behind the last one. */
+/* Adds a batch's keys to the map, and sets `*end_offset` past the last one. */
 static int map_payload(KeyMap *map, const Batch *batch, Cursor payload, int64_t first_offset, int64_t *end_offset)
 {
     Seen block[BLOCK_RECORDS];
@@ -155,7 +155,7 @@ static int map_payload(KeyMap *map, const Batch *batch, Cursor payload, int64_t 
             if (seen->key_length < 0 || offset < first_offset)
                 continue;
             if (map->size >= map->size_max) {
-                status = FULL; /* The rest is only looked at, to find what is malformed. */
+                status = FULL; /* The remaining records are only validated. */
                 break;
             }
             Entry *entry = find_entry(map, seen->entry, seen->hash);
@@ -170,18 +170,18 @@ static int map_payload(KeyMap *map, const Batch *batch, Cursor payload, int64_t 
     return batch->count < 0 || payload.at != payload.end ? MALFORMED : status;
 }
 
-/* What decides about records, as key_map.Rules. */
+/* The retention rules, as in key_map.Rules. */
 typedef struct {
     int64_t mapped_end_offset;
     int64_t now_ms;
     int64_t new_horizon_ms;
 } Rules;
 
-/* What became of a batch. */
+/* The result of filtering a batch. */
 typedef struct {
     int64_t kept;
     int64_t without_key;
-    int64_t size; /* of the new batch; 0 if there is none, because all of the records stay as they are, or none does */
+    int64_t size; /* of the new batch; 0 if none is needed, because all records stay unchanged or none stays */
     int64_t max_timestamp;
 } Outcome;
 
@@ -202,10 +202,10 @@ static inline int varint_bytes(int64_t value)
     return size;
 }
 
-/* How much longer a record may become: its length and its timestamp may grow. */
+/* The most that a record can grow, through its length and timestamp varints. */
 enum { RECORD_GROWTH = 14 };
 
-/* Find the records that stay, a bit for each. */
+/* Sets a bit for each record to retain. */
 static int choose_records(KeyMap *map, const Batch *batch, Cursor payload, const Rules *rules, uint8_t *stays,
                           int *has_tombstone, Outcome *outcome)
 {
@@ -241,7 +241,7 @@ static int choose_records(KeyMap *map, const Batch *batch, Cursor payload, const
     return batch->count >= 0 && payload.at == payload.end;
 }
 
-/* Write the header and the records that stay; all but length and checksum. */
+/* Writes the header and the retained records, except for the length and the checksum. */
 static void write_chosen(const Batch *batch, Cursor payload, const Rules *rules, const uint8_t *stays, int sets_horizon,
                          uint8_t *target, Outcome *outcome)
 {
@@ -284,9 +284,9 @@ static void write_chosen(const Batch *batch, Cursor payload, const Rules *rules,
     write_big(target + 57, 4, (uint64_t)outcome->kept);
 }
 
-/* What Python hands over. */
+/* The arguments from Python. */
 
-/* The map of a buffer, or NULL with an exception if it can be none. */
+/* Returns the map in a buffer, or NULL with an exception if the buffer is invalid. */
 static KeyMap *map_of(const Py_buffer *buffer)
 {
     KeyMap *map = buffer->buf;
@@ -298,7 +298,7 @@ static KeyMap *map_of(const Py_buffer *buffer)
     return NULL;
 }
 
-/* The batch at `at`, if it is whole and plain. */
+/* Reads the batch at `at`, if it is complete and plain. */
 static int read_plain(const uint8_t *at, const uint8_t *end, Batch *batch)
 {
     return take_batch(&(Cursor){at, end}, batch) && batch->magic == 2 &&
@@ -404,11 +404,11 @@ static PyObject *map_batches(PyObject *Py_UNUSED(module), PyObject *args)
     return Py_BuildValue("(nNL)", position, PyBool_FromLong(status == FULL), (long long)end_offset);
 }
 
-/* Bits for the records of most batches lie on the stack. */
+/* For most batches the bitmap fits on the stack. */
 enum { BITS_BYTES = 1024 };
 
-/* Make the new batch in `target`, which has the room, or find that none is needed. 0 if the records are malformed, -1 with an
- * exception. */
+/* Builds the new batch, if one is needed, in `target`, which is large enough. Returns 0 if the records are
+ * malformed, or -1 with an exception. */
 static int filter_payload(KeyMap *map, const Batch *batch, Cursor payload, const Rules *rules, uint8_t *target,
                           Outcome *outcome)
 {
@@ -466,7 +466,7 @@ static PyObject *filter_records(PyObject *Py_UNUSED(module), PyObject *args)
     return result;
 }
 
-/* Whether a sorted array has a number. */
+/* Whether a sorted array contains a number. */
 static int is_among(int64_t number, const int64_t *numbers, size_t count)
 {
     while (count > 0) {

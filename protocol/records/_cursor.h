@@ -1,7 +1,7 @@
-/* Reading of bytes that others have made: requests, batches, records.
+/* Reads untrusted bytes: requests, batches and records.
  *
- * This is the one place that checks bounds. Each function takes what it names if the cursor has all of it; otherwise it
- * returns 0 or NULL, and the caller gives up. Others read only fields of what was taken here as a whole.
+ * All bounds checks are here. Each function consumes its value if the cursor has all of it; otherwise it returns 0
+ * or NULL, and the caller gives up. Other code reads only within ranges that these functions have returned.
  */
 
 typedef struct {
@@ -9,7 +9,7 @@ typedef struct {
     const uint8_t *end;
 } Cursor;
 
-/* Step over so many bytes, and return where they begin. */
+/* Consumes `size` bytes and returns their start. */
 static inline const uint8_t *take(Cursor *cursor, int64_t size)
 {
     const uint8_t *start = cursor->at;
@@ -19,7 +19,7 @@ static inline const uint8_t *take(Cursor *cursor, int64_t size)
     return start;
 }
 
-/* A number, as the wire has it, out of bytes that were taken. */
+/* Decodes a big-endian number from bytes that were already consumed. */
 static inline uint64_t read_big(const uint8_t *at, int size)
 {
     uint64_t value = 0;
@@ -43,7 +43,7 @@ static inline int take_int(Cursor *cursor, int size, int64_t *value)
     return 1;
 }
 
-/* Take a varint of at most `bits` bits. */
+/* Reads a varint of at most `bits` bits. */
 static inline int take_unsigned(Cursor *cursor, int bits, uint64_t *value)
 {
     uint64_t result = 0;
@@ -65,7 +65,7 @@ static inline int take_unsigned(Cursor *cursor, int bits, uint64_t *value)
     return 0;
 }
 
-/* Take a zigzag varint, as records have them. */
+/* Reads a zigzag varint, as used in records. */
 static inline int take_varint(Cursor *cursor, int bits, int64_t *value)
 {
     uint64_t result;
@@ -75,7 +75,7 @@ static inline int take_varint(Cursor *cursor, int bits, int64_t *value)
     return 1;
 }
 
-/* Take a length, and as many bytes; -1 is null. */
+/* Reads a length and that many bytes; -1 is null. */
 static inline int take_nullable(Cursor *cursor, const uint8_t **start, int64_t *length)
 {
     if (!take_varint(cursor, 32, length) || *length < -1)
@@ -84,7 +84,7 @@ static inline int take_nullable(Cursor *cursor, const uint8_t **start, int64_t *
     return *start != NULL;
 }
 
-/* Take a length, and let another cursor span as many bytes. */
+/* Reads a length, and sets another cursor to that many bytes. */
 static inline int take_part(Cursor *cursor, Cursor *part)
 {
     int64_t length;

@@ -1,17 +1,17 @@
-/* Fetch requests of consumers that ask for nothing unusual: `read_fetch` reads them, `skip_batches` finds what is asked for, and
- * `write_fetched` writes the answer.
+/* The fast path for consumer fetches: `read_fetch` parses the request, `skip_batches` finds the requested offset,
+ * and `write_fetched` encodes the response.
  */
 
 static const Versions FETCH_VERSIONS = {.lowest = 11, .highest = 18, .flexible_from = 12, .topic_ids_from = 13};
 
 enum { REPLICA_STATE_FROM = 15, CONSUMER = -1 };
 
-/* Take what is asked of a partition. */
+/* Reads one requested partition. */
 static int take_asked(Request *request, PyObject *topic, void *asked)
 {
     int64_t partition, leader_epoch, offset, last_epoch = -1, log_start_offset, max_bytes;
     Cursor *rest = &request->rest;
-    /* A client that tells the epoch of its last record wants to know where logs part. */
+    /* A client that sends its last fetched epoch needs the check for log divergence. */
     if (!take_int(rest, 4, &partition) || !take_int(rest, 4, &leader_epoch) || !take_int(rest, 8, &offset) ||
         (request->is_flexible && !take_int(rest, 4, &last_epoch)) || last_epoch != -1 ||
         !take_int(rest, 8, &log_start_offset) || !take_int(rest, 4, &max_bytes) || !take_no_tags(request))
@@ -52,7 +52,7 @@ PyDoc_STRVAR(skip_batches_doc,
              "skip_batches(data, offset, size_max) -> how many bytes of batches lie before the one that has the offset. -1 if they\n"
              "are unusual, or if that one is the first and has more than size_max bytes.");
 
-/* The data begin with a batch, and may end within one. */
+/* The data starts with a batch, and may end within one. */
 static PyObject *skip_batches(PyObject *Py_UNUSED(module), PyObject *args)
 {
     Py_buffer data;
@@ -78,10 +78,10 @@ static PyObject *skip_batches(PyObject *Py_UNUSED(module), PyObject *args)
     return PyLong_FromLongLong(skipped);
 }
 
-/* The answer on its way. Records of fewer bytes are copied into it. Others are parts of their own, since a copy would cost more
- * than a part. */
+/* A response under construction. Small records are copied into it. Larger ones become separate parts, which is
+ * cheaper than copying. */
 typedef struct {
-    Answer answer;
+    Response response;
     PyObject *parts;
     size_t part_start;
     uint64_t bytes_apart;
@@ -89,12 +89,12 @@ typedef struct {
 
 enum { COPIED_RECORDS_MAX = 4096 };
 
-/* End the part that was put since the last one. */
+/* Ends the current part. */
 static int end_part(Fetched *fetched)
 {
-    const uint8_t *start = fetched->answer.start + fetched->part_start;
-    size_t size = fetched->answer.used - fetched->part_start;
-    fetched->part_start = fetched->answer.used;
+    const uint8_t *start = fetched->response.start + fetched->part_start;
+    size_t size = fetched->response.used - fetched->part_start;
+    fetched->part_start = fetched->response.used;
     return add_item(fetched->parts, PyBytes_FromStringAndSize((const char *)start, (Py_ssize_t)size));
 }
 
@@ -103,32 +103,32 @@ static inline int64_t int_of(PyObject *tuple, int field)
     return PyLong_AsLongLong(PyTuple_GetItem(tuple, field));
 }
 
-/* Put what was found in a partition: (topic, partition, high watermark, last stable offset, log start offset, size, records). */
+/* Writes one partition: (topic, partition, high watermark, last stable offset, log start offset, size, records). */
 static int put_fetched(Fetched *fetched, PyObject *found, int is_committed)
 {
-    Answer *answer = &fetched->answer;
+    Response *response = &fetched->response;
     PyObject *records = PyTuple_GetItem(found, 6);
     int64_t size = int_of(found, 5);
-    if (records == NULL || size < 0 || !make_room(answer, FIELDS_BYTES_MAX + COPIED_RECORDS_MAX))
+    if (records == NULL || size < 0 || !make_room(response, FIELDS_BYTES_MAX + COPIED_RECORDS_MAX))
         return 0;
-    put_int(answer, 4, int_of(found, 1));
-    put_int(answer, 2, 0);
+    put_int(response, 4, int_of(found, 1));
+    put_int(response, 2, 0);
     for (int field = 2; field < 5; field++)
-        put_int(answer, 8, int_of(found, field));
-    put_length(answer, 4, is_committed ? 0 : -1); /* aborted transactions */
-    put_int(answer, 4, -1);                       /* another replica to read from */
-    put_length(answer, 4, size);
+        put_int(response, 8, int_of(found, field));
+    put_length(response, 4, is_committed ? 0 : -1); /* aborted transactions */
+    put_int(response, 4, -1);                       /* preferred read replica */
+    put_length(response, 4, size);
     if (size < COPIED_RECORDS_MAX && PyBytes_Check(records) && PyBytes_Size(records) == size)
-        put_bytes(answer, PyBytes_AsString(records), (size_t)size);
+        put_bytes(response, PyBytes_AsString(records), (size_t)size);
     else if (!end_part(fetched) || PyList_Append(fetched->parts, records))
         return 0;
     else
         fetched->bytes_apart += (uint64_t)size;
-    put_no_tags(answer);
+    put_no_tags(response);
     return PyErr_Occurred() == NULL;
 }
 
-/* How many partitions from `first` on are of one topic. */
+/* Returns the number of consecutive partitions, from `first` on, that belong to one topic. */
 static Py_ssize_t count_of_topic(PyObject *found, Py_ssize_t first)
 {
     PyObject *topic = PyTuple_GetItem(PyList_GetItem(found, first), 0);
@@ -141,13 +141,13 @@ static Py_ssize_t count_of_topic(PyObject *found, Py_ssize_t first)
     return next - first;
 }
 
-/* Put all topics, with their partitions. */
+/* Writes all topics with their partitions. */
 static int put_topics(Fetched *fetched, PyObject *found, int is_committed)
 {
     Py_ssize_t first = 0, topics = 0, count = PyList_Size(found);
     for (; first < count; first += count_of_topic(found, first))
         topics++;
-    put_length(&fetched->answer, 4, topics);
+    put_length(&fetched->response, 4, topics);
     for (first = 0; first < count;) {
         PyObject *topic = PyTuple_GetItem(PyList_GetItem(found, first), 0);
         Py_ssize_t next = first + count_of_topic(found, first), size;
@@ -157,20 +157,20 @@ static int put_topics(Fetched *fetched, PyObject *found, int is_committed)
         const char *name = is_id ? PyBytes_AsString(topic) : PyUnicode_AsUTF8AndSize(topic, &size);
         if (is_id)
             size = PyBytes_Size(topic);
-        if (name == NULL || !put_topic(&fetched->answer, name, (size_t)size, is_id, next - first))
+        if (name == NULL || !put_topic(&fetched->response, name, (size_t)size, is_id, next - first))
             return 0;
         for (; first < next; first++)
             if (!put_fetched(fetched, PyList_GetItem(found, first), is_committed))
                 return 0;
-        if (!make_room(&fetched->answer, FIELDS_BYTES_MAX))
+        if (!make_room(&fetched->response, FIELDS_BYTES_MAX))
             return 0;
-        put_no_tags(&fetched->answer);
+        put_no_tags(&fetched->response);
     }
     return 1;
 }
 
 PyDoc_STRVAR(write_fetched_doc,
-             "write_fetched(version, correlation id, session id, whether read_committed, found) -> the parts of the answer. Found is\n"
+             "write_fetched(version, correlation id, session id, whether read_committed, found) -> the parts of the response. Found is\n"
              "(topic, partition, high watermark, last stable offset, log start offset, size, records) of partitions.");
 
 static PyObject *write_fetched(PyObject *Py_UNUSED(module), PyObject *args)
@@ -180,24 +180,24 @@ static PyObject *write_fetched(PyObject *Py_UNUSED(module), PyObject *args)
     if (!PyArg_ParseTuple(args, "iiipO!", &version, &correlation_id, &session_id, &is_committed, &PyList_Type, &found))
         return NULL;
     Fetched fetched = {.parts = PyList_New(0)};
-    Answer *answer = &fetched.answer;
+    Response *response = &fetched.response;
     int is_good = 0;
-    if (fetched.parts != NULL && begin_answer(answer, version >= FETCH_VERSIONS.flexible_from, correlation_id)) {
-        put_int(answer, 4, 0); /* throttle time */
-        put_int(answer, 2, 0);
-        put_int(answer, 4, session_id);
+    if (fetched.parts != NULL && begin_response(response, version >= FETCH_VERSIONS.flexible_from, correlation_id)) {
+        put_int(response, 4, 0); /* throttle time */
+        put_int(response, 2, 0);
+        put_int(response, 4, session_id);
         is_good = put_topics(&fetched, found, is_committed);
     }
     if (is_good) {
-        put_no_tags(answer);
-        is_good = answer->used == fetched.part_start || end_part(&fetched);
+        put_no_tags(response);
+        is_good = response->used == fetched.part_start || end_part(&fetched);
     }
     if (is_good) {
-        /* The first part is new, and nobody else has it yet. */
+        /* The first part is new and unshared, so it may be modified. */
         char *size = PyBytes_AsString(PyList_GetItem(fetched.parts, 0));
-        write_big((uint8_t *)size, 4, answer->used - 4 + fetched.bytes_apart);
+        write_big((uint8_t *)size, 4, response->used - 4 + fetched.bytes_apart);
     }
-    PyMem_Free(answer->start);
+    PyMem_Free(response->start);
     if (!is_good)
         Py_CLEAR(fetched.parts);
     return fetched.parts;

@@ -1,8 +1,8 @@
-/* The inner loop of loading a coordinator: the last record of each key of a log. Included by _native.c, behind _compaction.h.
- * LatestRecords in broker/coordinator/runtime/latest_records.py has its pure twin, and tells what it means.
+/* The inner loop of loading a coordinator: finds the last record of each key. Included by _native.c after
+ * _compaction.h. LatestRecords in broker/coordinator/runtime/latest_records.py documents the Python version.
  */
 
-/* A transaction, as it is in an array of Python's. */
+/* A transaction, as laid out in a Python array. */
 typedef struct {
     int64_t producer_id;
     int64_t first_offset;
@@ -16,7 +16,7 @@ static int is_in(const Py_buffer *transactions, const Batch *batch)
     size_t count = (size_t)transactions->len / sizeof *first;
     if (!(batch->attributes & TRANSACTIONAL))
         return 0;
-    /* Look for the last one that begins at the batch or before. The producer's later ones, and later producers', are behind. */
+    /* Find the last one that starts at or before the batch. Later transactions and later producers sort after it. */
     while (count > 0) {
         size_t half = count / 2;
         const Transaction *middle = first + half;
@@ -32,7 +32,7 @@ static int is_in(const Py_buffer *transactions, const Batch *batch)
     return 0;
 }
 
-/* Remove a key, if the dictionary has it. 0 with an exception. */
+/* Removes a key if it is present. Returns 0 with an exception on failure. */
 static int discard(PyObject *dictionary, PyObject *key)
 {
     if (PyDict_GetItemWithError(dictionary, key) == NULL)
@@ -40,8 +40,8 @@ static int discard(PyObject *dictionary, PyObject *key)
     return PyDict_DelItem(dictionary, key) == 0;
 }
 
-/* Put a record behind all others, in place of the one that its key has. A tombstone ends what is pending. 0 with an
- * exception. */
+/* Replaces a key's record and moves it to the end. A tombstone also clears the pending record. Returns 0 with an
+ * exception on failure. */
 static int put_latest(PyObject *committed, PyObject *pending, const Batch *batch, const Seen *seen)
 {
     uint64_t timestamp = batch->attributes & LOG_APPEND_TIME
@@ -53,7 +53,7 @@ static int put_latest(PyObject *committed, PyObject *pending, const Batch *batch
                                      : Py_BuildValue("(LLO)", (long long)(batch->base_offset + seen->offset_delta),
                                                      (long long)timestamp, value);
     if (record != NULL)
-        PyObject_GC_UnTrack(record); /* It refers to nothing that could refer to it. */
+        PyObject_GC_UnTrack(record); /* It cannot be part of a reference cycle. */
     int is_good = record != NULL && discard(committed, key) && PyDict_SetItem(committed, key, record) == 0 &&
                   (seen->value_length >= 0 || discard(pending, key));
     Py_XDECREF(key);
@@ -62,7 +62,8 @@ static int put_latest(PyObject *committed, PyObject *pending, const Batch *batch
     return is_good;
 }
 
-/* Put the records of a batch from `first_offset` on. 0 if one is malformed or has no key, -1 with an exception. */
+/* Stores a batch's records from `first_offset` on. Returns 0 if one is malformed or has no key, or -1 with an
+ * exception. */
 static int put_payload(PyObject *committed, PyObject *pending, const Batch *batch, int64_t first_offset)
 {
     Cursor payload = records_of(batch);

@@ -1,11 +1,11 @@
-/* Files: `read_cached` and `read_resident` read what the page cache has, `send_cached` sends it. storage/files.py has pure
- * twins of the former; without the latter, files are read and then sent.
+/* Page cache access: `read_cached` and `read_resident` read cached data, and `send_cached` sends it.
+ * storage/files.py has Python versions of the first two; without the third, files are read and then sent.
  */
 
-/* What one look at the page cache covers; a page is at least 4 KB. */
+/* The range of one page cache query. A page is at least 4 KB. */
 #define LOOK_BYTES (1024 * 1024)
 
-/* How many of the bytes, from the first on, are in the page cache. 0 also where that cannot be told. */
+/* Returns the length of the cached prefix of the range, or 0 if that is unknown. */
 static size_t cached_bytes(int fd, off_t offset, size_t size)
 {
     static size_t page_bytes = 0;
@@ -32,12 +32,11 @@ static size_t cached_bytes(int fd, off_t offset, size_t size)
 }
 
 #ifndef RWF_NOWAIT
-/* The headers are of an old release: only what needs no flags is there. */
+/* With old system headers, only the call without flags is available. */
 #define preadv2(fd, parts, count, offset, flags) ((void)(flags), preadv(fd, parts, count, offset))
 #endif
 
-/* Up to `size` bytes at `offset`, in an object that nobody had to clear first: what os.preadv is given has to exist, and so
- * be zeroed. */
+/* Reads up to `size` bytes at `offset` into an uninitialized object. os.preadv would need a zeroed buffer. */
 static PyObject *read_bytes(int fd, Py_ssize_t size, off_t offset, int flags)
 {
     PyObject *data = PyBytes_FromStringAndSize(NULL, size);
@@ -72,8 +71,8 @@ static PyObject *read_cached(PyObject *Py_UNUSED(module), PyObject *args)
 }
 #endif
 
-/* A part of a file that is mapped, never read, to ask mincore about: mapping it anew for each question would take ten times
- * as long as the answer. It may reach beyond the file's end, where that will be. */
+/* A mapping of part of a file, used only for mincore and never read. Remapping for each query would take ten times
+ * as long as the query. It may extend past the end of a growing file. */
 typedef struct {
     uint8_t *map;
     off_t start;
@@ -111,7 +110,7 @@ static int move_window(Window *window, int fd, off_t offset, size_t size)
     return 1;
 }
 
-/* As cached_bytes. */
+/* Like cached_bytes. */
 static size_t cached_in_window(Window *window, int fd, off_t offset, size_t size)
 {
     unsigned char resident[LOOK_BYTES / 4096];
@@ -152,8 +151,8 @@ static PyObject *new_window(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(non
 PyDoc_STRVAR(read_resident_doc,
              "read_resident(window, fd, size, offset) -> as read_cached, where there is no RWF_NOWAIT (overlayfs, NFS, FUSE)");
 
-/* A page that is dropped between the look and the read is waited for: that takes a host without memory, and bad luck. The
- * GIL keeps others from the window. */
+/* The read blocks if a page is evicted right after the check, which is rare even under memory pressure. The GIL
+ * protects the window. */
 static PyObject *read_resident(PyObject *Py_UNUSED(module), PyObject *args)
 {
     PyObject *capsule;

@@ -1,21 +1,22 @@
-/* Produce requests of plain batches: `read_produce` reads and checks them, and writes the answer beside.
+/* The fast path for Produce: `read_produce` parses and validates a request of plain batches, and encodes the
+ * response as it goes.
  *
- * A batch is plain if prepare_append in storage/validation.py would store it as it is, but for the rules of its topic. Those
- * are left to the caller, and so are the records of compressed batches.
+ * A batch is plain if prepare_append in storage/validation.py would store it unchanged, apart from its topic's
+ * rules. The caller checks those rules, and the records of compressed batches.
  */
 
 static const Versions PRODUCE_VERSIONS = {.lowest = 7, .highest = 13, .flexible_from = 9, .topic_ids_from = 13};
 
 enum { ZSTD = 4, RECORD_ERRORS_FROM = 8 };
 
-/* What the caller has to hold against the rules of the topic. */
+/* The values that the caller checks against the topic's rules. */
 typedef struct {
     int64_t earliest;
     int64_t latest;
     int lacks_key;
 } Found;
 
-/* Look at the records of a batch that is not compressed; 0 if they are not what its header says. */
+/* Validates the records of an uncompressed batch. Returns 0 if they do not match its header. */
 static int check_records(const Batch *batch, Found *found)
 {
     Cursor payload = records_of(batch), record;
@@ -33,34 +34,34 @@ static int check_records(const Batch *batch, Found *found)
     return payload.at == payload.end && found->latest == batch->max_timestamp;
 }
 
-/* What is made of a request: its batches, and the answer. */
+/* The result of parsing a request: its batches and the response. */
 typedef struct {
     PyObject *crc32c;
     PyObject *batches;
-    Answer answer;
+    Response response;
     int has_record_errors;
 } Produced;
 
-/* Put what is answered of a partition. First offset, time of the append and log start offset are left open; returns their place,
- * or -1 with an exception. */
-static int64_t put_produced(Answer *answer, int64_t partition, int has_record_errors)
+/* Writes a partition's result, without its base offset, log append time and log start offset. Returns their
+ * position, or -1 with an exception. */
+static int64_t put_produced(Response *response, int64_t partition, int has_record_errors)
 {
-    if (!make_room(answer, FIELDS_BYTES_MAX))
+    if (!make_room(response, FIELDS_BYTES_MAX))
         return -1;
-    put_int(answer, 4, partition);
-    put_int(answer, 2, 0);
-    size_t place = answer->used;
+    put_int(response, 4, partition);
+    put_int(response, 2, 0);
+    size_t place = response->used;
     for (int i = 0; i < 3; i++)
-        put_int(answer, 8, -1);
+        put_int(response, 8, -1);
     if (has_record_errors) {
-        put_length(answer, 4, 0);
-        put_length(answer, 2, -1);
+        put_length(response, 4, 0);
+        put_length(response, 2, -1);
     }
-    put_no_tags(answer);
+    put_no_tags(response);
     return (int64_t)place;
 }
 
-/* Take a partition with its batch. */
+/* Reads a partition with its batch. */
 static int take_produced(Request *request, PyObject *topic, void *context)
 {
     Produced *produced = context;
@@ -79,7 +80,7 @@ static int take_produced(Request *request, PyObject *topic, void *context)
         return 0;
     if (!batch.attributes && !check_records(&batch, &found))
         return 0;
-    int64_t place = put_produced(&produced->answer, partition, produced->has_record_errors);
+    int64_t place = put_produced(&produced->response, partition, produced->has_record_errors);
     if (place < 0)
         return 0;
     int64_t of_batch[] = {start - request->frame, size,          batch.count, batch.producer_id, batch.producer_epoch,
@@ -90,9 +91,9 @@ static int take_produced(Request *request, PyObject *topic, void *context)
 }
 
 PyDoc_STRVAR(read_produce_doc,
-             "read_produce(frame, crc32c) -> (acks, timeout in ms, batches, answer), None if anything is unusual. Of each\n"
+             "read_produce(frame, crc32c) -> (acks, timeout in ms, batches, response), None if anything is unusual. Of each\n"
              "batch there are topic, partition, codec, earliest timestamp, whether a record has no key, place of its offsets in the\n"
-             "answer, and (place in the frame, size, number of records, producer id and epoch, first sequence, largest timestamp).\n"
+             "response, and (place in the frame, size, number of records, producer id and epoch, first sequence, largest timestamp).\n"
              "Nothing is known of the records of compressed batches.");
 
 static PyObject *read_produce(PyObject *Py_UNUSED(module), PyObject *args)
@@ -100,27 +101,27 @@ static PyObject *read_produce(PyObject *Py_UNUSED(module), PyObject *args)
     Py_buffer frame;
     Request request;
     Produced produced = {0};
-    Answer *answer = &produced.answer;
+    Response *response = &produced.response;
     PyObject *result = NULL;
     int64_t transactional_id, acks, timeout_ms, topics;
     if (!PyArg_ParseTuple(args, "y*O", &frame, &produced.crc32c))
         return NULL;
     if (open_request(&frame, &PRODUCE_VERSIONS, &request) && take_length(&request, 2, &transactional_id) &&
         transactional_id == -1 && take_int(&request.rest, 2, &acks) && take_int(&request.rest, 4, &timeout_ms) &&
-        take_length(&request, 4, &topics) && begin_answer(answer, request.is_flexible, request.correlation_id)) {
-        put_length(answer, 4, topics);
+        take_length(&request, 4, &topics) && begin_response(response, request.is_flexible, request.correlation_id)) {
+        put_length(response, 4, topics);
         produced.has_record_errors = request.version >= RECORD_ERRORS_FROM;
         produced.batches = PyList_New(0);
-        if (produced.batches != NULL && take_topics(&request, topics, answer, take_produced, &produced) &&
-            take_no_tags(&request) && make_room(answer, FIELDS_BYTES_MAX)) {
-            put_int(answer, 4, 0); /* throttle time */
-            put_no_tags(answer);
-            write_big(answer->start, 4, answer->used - 4);
+        if (produced.batches != NULL && take_topics(&request, topics, response, take_produced, &produced) &&
+            take_no_tags(&request) && make_room(response, FIELDS_BYTES_MAX)) {
+            put_int(response, 4, 0); /* throttle time */
+            put_no_tags(response);
+            write_big(response->start, 4, response->used - 4);
             result = Py_BuildValue("(iiON)", (int)acks, (int)timeout_ms, produced.batches,
-                                   PyByteArray_FromStringAndSize((const char *)answer->start, (Py_ssize_t)answer->used));
+                                   PyByteArray_FromStringAndSize((const char *)response->start, (Py_ssize_t)response->used));
         }
     }
-    PyMem_Free(answer->start);
+    PyMem_Free(response->start);
     Py_XDECREF(produced.batches);
     PyBuffer_Release(&frame);
     return result == NULL ? not_plain() : result;
@@ -152,7 +153,7 @@ static PyObject *write_batch(PyObject *Py_UNUSED(module), PyObject *const *args,
         memcpy(assigned + 8, batch + 8, 4);
         write_big(assigned + 12, 4, (uint64_t)numbers[5]);
         struct iovec parts[2] = {{assigned, 16}, {(void *)(batch + 16), (size_t)numbers[3] - 16}};
-        Py_BEGIN_ALLOW_THREADS /* The disk may take its time. */
+        Py_BEGIN_ALLOW_THREADS /* The write may block. */
         do
             written = pwritev((int)numbers[0], parts, 2, (off_t)numbers[6]);
         while (written < 0 && errno == EINTR);

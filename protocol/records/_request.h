@@ -1,6 +1,5 @@
-/* Requests about partitions, as their versions write them: the header, lengths, tagged fields, and topics with their
- * partitions. Whoever reads a request here gives up at anything unusual, and refuses nothing: Python then reads it again, and
- * finds out what it is.
+/* Parses requests that list partitions: the header, lengths, tagged fields, topics and partitions. These parsers
+ * report no errors: they give up on anything unusual, and Python parses the request again.
  */
 
 typedef struct {
@@ -12,7 +11,7 @@ typedef struct {
     int has_topic_ids;
 } Request;
 
-/* Which versions are read, and where something begins. */
+/* The supported versions, and the first version of each change in the format. */
 typedef struct {
     int lowest;
     int highest;
@@ -20,14 +19,14 @@ typedef struct {
     int topic_ids_from;
 } Versions;
 
-/* Take tagged fields, of which there must be none. */
+/* Reads the tagged fields, which must be empty. */
 static inline int take_no_tags(Request *request)
 {
     int64_t count;
     return !request->is_flexible || (take_int(&request->rest, 1, &count) && count == 0);
 }
 
-/* Take a length or a count; -1 is null. It has `size` bytes, unless the version is flexible. */
+/* Reads a length or a count; -1 is null. It has `size` bytes unless the version is flexible. */
 static inline int take_length(Request *request, int size, int64_t *length)
 {
     uint64_t value;
@@ -39,7 +38,7 @@ static inline int take_length(Request *request, int size, int64_t *length)
     return 1;
 }
 
-/* Take the header. */
+/* Reads the header. */
 static int open_request(const Py_buffer *frame, const Versions *versions, Request *request)
 {
     int64_t api_key, version, client_id_length;
@@ -56,8 +55,8 @@ static int open_request(const Py_buffer *frame, const Versions *versions, Reques
 
 typedef int (*TakePartition)(Request *request, PyObject *topic, void *context);
 
-/* Take so many topics, whose partitions a function takes. With an `answer`, each topic is put there as well. */
-static int take_topics(Request *request, int64_t topics, Answer *answer, TakePartition take_partition, void *context)
+/* Reads topics, calling a function for each partition. With a `response`, each topic is also written there. */
+static int take_topics(Request *request, int64_t topics, Response *response, TakePartition take_partition, void *context)
 {
     int is_good = topics >= 0, has_ids = request->has_topic_ids;
     for (; is_good && topics > 0; topics--) {
@@ -66,7 +65,7 @@ static int take_topics(Request *request, int64_t topics, Answer *answer, TakePar
             return 0;
         const char *name = (const char *)take(&request->rest, size);
         if (name == NULL || !take_length(request, 4, &partitions) || partitions < 1 ||
-            (answer != NULL && !put_topic(answer, name, (size_t)size, has_ids, partitions)))
+            (response != NULL && !put_topic(response, name, (size_t)size, has_ids, partitions)))
             return 0;
         PyObject *topic = has_ids ? PyBytes_FromStringAndSize(name, (Py_ssize_t)size)
                                   : PyUnicode_DecodeUTF8(name, (Py_ssize_t)size, NULL);
@@ -75,14 +74,14 @@ static int take_topics(Request *request, int64_t topics, Answer *answer, TakePar
             is_good = take_partition(request, topic, context);
         Py_XDECREF(topic);
         is_good = is_good && take_no_tags(request);
-        if (is_good && answer != NULL)
-            put_no_tags(answer);
+        if (is_good && response != NULL)
+            put_no_tags(response);
     }
     return is_good;
 }
 
-/* A tuple of numbers, with an object before and one behind them, if there are such. It gets the reference to the latter. NULL with
- * an exception if there is no memory. */
+/* Builds a tuple of numbers, with an optional object before and after them. It steals the reference to the latter.
+ * Returns NULL with an exception if memory runs out. */
 static PyObject *pack(PyObject *before, const int64_t *numbers, int count, PyObject *behind)
 {
     int first = before != NULL;
@@ -106,7 +105,7 @@ static PyObject *pack(PyObject *before, const int64_t *numbers, int count, PyObj
     return tuple;
 }
 
-/* Put an item at the end of a list, which gets the reference to it. 0 if there is no item, or no memory. */
+/* Appends an item to a list, stealing the reference. Returns 0 if the item is NULL or memory runs out. */
 static int add_item(PyObject *list, PyObject *item)
 {
     int is_good = item != NULL && PyList_Append(list, item) == 0;
@@ -114,7 +113,7 @@ static int add_item(PyObject *list, PyObject *item)
     return is_good;
 }
 
-/* What a function returns that could not read a request, whatever the reason was. */
+/* The return value of a function that could not parse a request, for any reason. */
 static PyObject *not_plain(void)
 {
     PyErr_Clear();

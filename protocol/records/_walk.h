@@ -1,5 +1,5 @@
-/* `walk` and `decode`, the loops over the records of a batch that Python is too slow for. Their pure twins are
- * walk.walk_pure and record.decode_records_pure, equal on every input; there is no rule here that those do not have.
+/* `walk` and `decode`: the loops over the records of a batch. Their Python versions, walk.walk_pure and
+ * record.decode_records_pure, have the same rules and give equal results for every input.
  */
 
 enum { NO_KEY = 1, TIMESTAMP_OUT_OF_RANGE = 2 };

@@ -1,7 +1,7 @@
 """ShareAcknowledge (API key 79), versions 1-2: a member accepts, releases or rejects records, or renews their locks.
 
-The answer waits until the share coordinator has the new states. Counterpart: KafkaApis.handleShareAcknowledgeRequest;
-KIP-932, KIP-1222.
+The response waits until the share coordinator has stored the new states. Counterpart:
+KafkaApis.handleShareAcknowledgeRequest; KIP-932, KIP-1222.
 """
 
 from __future__ import annotations
