@@ -41,6 +41,7 @@ ANYONE: Final = -1
 CONTROLLER: Final = -2
 OF_GROUP: Final = 0
 OF_TRANSACTION: Final = 1
+COORDINATOR_ATTEMPTS: Final = 3
 _COORDINATED: Final = {
     OF_GROUP: ("__consumer_offsets", ErrorCode.GROUP_ID_NOT_FOUND),
     OF_TRANSACTION: ("__transaction_state", ErrorCode.TRANSACTIONAL_ID_NOT_FOUND),
@@ -274,6 +275,22 @@ class Client:
         node = Node(found.node_id, Address(found.host, found.port))
         self._advertised[node.address] = node.id
         return node
+
+    def warn_if_no_coordinator(self, group: str) -> None:
+        """Warns if the cluster says why the group cannot get a coordinator. librdkafka waits without that reason."""
+        for _ in range(COORDINATOR_ATTEMPTS):
+            try:
+                self.coordinator(group, is_new=True)
+            except RefusedError as error:
+                if error.code != ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                    return
+                if ErrorCode.COORDINATOR_NOT_AVAILABLE.message in str(error):
+                    self._sleep(self._settings.backoff_s)  # The internal topic may be about to appear.
+                    continue
+                self._warn(f"group {group} has to wait: {error}")
+            except ClientError:
+                pass  # librdkafka reports other errors itself.
+            return
 
     def _check_coordinated(self, kind: int) -> None:
         """Raises RefusedError if the cluster has never had a group, or a transaction."""

@@ -34,7 +34,7 @@ from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
-from client.configs import BROKER, TOPIC, Resource, describe_configs
+from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
 from client.log_dirs import describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
@@ -51,7 +51,9 @@ CONFIGS: Final = frozenset(
     {
         "offsets.topic.replication.factor",
         "transaction.state.log.replication.factor",
+        "transaction.state.log.min.isr",
         "share.coordinator.state.topic.replication.factor",
+        "share.coordinator.state.topic.min.isr",
         "min.insync.replicas",
         "metrics.port",
         "metrics.host",
@@ -162,6 +164,9 @@ class SnapshotCollector:
             broker.configs = {
                 each.name: each.value for each in entries if each.name in CONFIGS and each.value is not None
             }
+            broker.default_keys = [
+                each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
+            ]
 
     def _ask_log_dirs(self, client: Client) -> None:
         brokers = {broker.id: broker for broker in reachable(self.snapshot)}

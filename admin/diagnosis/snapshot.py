@@ -95,6 +95,8 @@ class Broker(Struct):
     """The highest level of each feature that it supports."""
     configs: dict[str, str] = {}
     """The settings that the checks use."""
+    default_keys: list[str] = []
+    """The keys of `configs` that are not set."""
     log_dirs: list[LogDir] = []
 
 

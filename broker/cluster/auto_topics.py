@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from broker.cluster.channel import ForwardingChannel
+from broker.cluster.internal_topics import REPLICATION_KEYS, plan_internal_topic
 from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
 from broker.metadata.delta import MetadataDelta
@@ -23,7 +24,6 @@ from broker.metadata.image import MetadataImage, TopicsImage
 from broker.metadata.publishers import LoaderManifest
 from broker.security.origin import Origin
 from config.node_config import NodeConfig
-from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from raft.log_throttle import LogThrottle
@@ -40,11 +40,6 @@ WAIT_MAX_S: Final = 1.0
 """How long a response waits for a topic. Later responses on the same connection wait too."""
 
 _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
-_REPLICATION_KEYS: Final = {
-    OFFSETS_TOPIC: "offsets.topic.replication.factor",
-    TRANSACTIONS_TOPIC: "transaction.state.log.replication.factor",
-    SHARE_STATE_TOPIC: "share.coordinator.state.topic.replication.factor",
-}
 
 
 class AutoTopics:
@@ -59,6 +54,9 @@ class AutoTopics:
         """When the controller confirmed the creation of each topic. This broker's metadata may lag behind."""
         self._failures: dict[str, tuple[float, str]] = {}
         """For each failed topic, the end of its backoff and the reason."""
+        self._internal_failures: dict[str, str] = {}
+        """Why the last attempt to create an internal topic failed."""
+        self._registered_brokers: int | None = None
         self._topics: TopicsImage | None = None
         """The topics that this broker currently serves."""
         self._notifier = ChangeNotifier()
@@ -71,7 +69,7 @@ class AutoTopics:
         permission.
         """
         config = self._config()
-        self._begin([topic_to_create(name, config) for name in dict.fromkeys(names)], origin)
+        self._begin([topic_to_create(name, config, self._registered_brokers) for name in dict.fromkeys(names)], origin)
 
     def create_as_given(
         self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
@@ -100,6 +98,10 @@ class AutoTopics:
         """Whether the topic exists and all components of this broker know it."""
         return self._topics is not None and name in self._topics.by_name
 
+    def why_missing(self, internal_topic: str) -> str | None:
+        """Returns the reason to tell clients that wait for an internal topic which could not be created."""
+        return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
+
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
         """Waits briefly until this broker serves those of the topics that are being created.
 
@@ -117,6 +119,7 @@ class AutoTopics:
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         """Records the existing topics. This publisher is installed after the ones that make new topics usable."""
         self._topics = image.topics
+        self._registered_brokers = len(image.cluster.brokers)
         self._notifier.notify()
 
     def _is_being_created(self, name: str) -> bool:
@@ -134,7 +137,7 @@ class AutoTopics:
             else:
                 response = await self._controller.forward(request, request.SPEC.versions.highest, origin)
         except Exception as error:
-            self._warn(f"topics {', '.join(names)} could not be created: {error}")
+            self._report_failure(names, f"topics {', '.join(names)} could not be created: {error}")
             self._pause(names, pause_s, str(error))
             return
         finally:
@@ -144,60 +147,60 @@ class AutoTopics:
         now_s = self._clock.monotonic()
         self._made = {name: at_s for name, at_s in self._made.items() if now_s - at_s < WAIT_MAX_S}
         self._made.update({topic.name: now_s for topic in response.topics if topic.error_code in _IS_THERE})
+        requested = {topic.name: topic for topic in topics}
         for topic in response.topics:
             if topic.error_code not in _IS_THERE:
-                error_name = ErrorCode(topic.error_code).name
-                self._pause([topic.name], pause_s, topic.error_message or error_name)
-                advice = ""
-                if topic.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
-                    key = _REPLICATION_KEYS.get(topic.name, "default.replication.factor")
-                    if pause_s:
-                        key = "the application's replication.factor"
-                    advice = f"; start more brokers, or set {key}"
-                self._warn(
-                    f"topic {topic.name} could not be created: {topic.error_message} ({error_name}){advice}",
-                )
+                self._on_refusal(topic, pause_s)
+            elif topic.name in REPLICATION_KEYS:
+                self._internal_failures.pop(topic.name, None)
+                if topic.error_code == ErrorCode.NONE:
+                    self._log_lower_factor(requested[topic.name])
+
+    def _on_refusal(self, topic: CreateTopicsResponse.CreatableTopicResult, pause_s: float) -> None:
+        error_name = ErrorCode(topic.error_code).name
+        self._pause([topic.name], pause_s, topic.error_message or error_name)
+        remedy = ""
+        if topic.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
+            key = REPLICATION_KEYS.get(topic.name, "default.replication.factor")
+            if pause_s:
+                key = "the application's replication.factor"
+            remedy = f"; start more brokers, or set {key}"
+        self._report_failure(
+            [topic.name], f"topic {topic.name} could not be created: {topic.error_message} ({error_name}){remedy}"
+        )
+
+    def _log_lower_factor(self, topic: CreateTopicsRequest.CreatableTopic) -> None:
+        default = plan_internal_topic(topic.name, self._config(), None).replication_factor
+        if topic.replication_factor < default:
+            logger.warning(
+                "topic %s was created with replication factor %d and the cluster's min.insync.replicas, like %s: "
+                "%s is not set, and fewer than %d brokers are registered. After adding brokers, give it more replicas "
+                "with `barnabas cluster reassign`",
+                topic.name,
+                topic.replication_factor,
+                OFFSETS_TOPIC,
+                REPLICATION_KEYS[topic.name],
+                default,
+            )
 
     def _pause(self, names: list[str], pause_s: float, reason: str) -> None:
         if pause_s and len(self._failures) < FAILURES_MAX:
             self._failures.update(dict.fromkeys(names, (self._clock.monotonic() + pause_s, reason)))
 
-    def _warn(self, text: str) -> None:
-        """Logs a rate-limited warning: waiting clients ask for a topic every second."""
+    def _report_failure(self, names: list[str], text: str) -> None:
+        """The warning is rate-limited: waiting clients ask for a topic every second."""
+        self._internal_failures.update({name: text for name in names if name in REPLICATION_KEYS})
         if self._log_throttle.is_due(text, self._clock.monotonic()):
             logger.warning("%s", text)
 
 
-def topic_to_create(name: str, config: NodeConfig) -> CreateTopicsRequest.CreatableTopic:
+def topic_to_create(
+    name: str, config: NodeConfig, registered_brokers: int | None = None
+) -> CreateTopicsRequest.CreatableTopic:
     """Returns the topic with its default settings. -1 selects the controller's default."""
-    settings = {}
-    if name == OFFSETS_TOPIC:
-        partitions, replication = config.offsets_topic_num_partitions, config.offsets_topic_replication_factor
-        settings = {
-            "cleanup.policy": "compact",
-            "compression.type": "producer",
-            "segment.bytes": str(config.offsets_topic_segment_bytes),
-        }
-    elif name == TRANSACTIONS_TOPIC:
-        partitions = config.transaction_state_log_num_partitions
-        replication = config.transaction_state_log_replication_factor
-        settings = {
-            "cleanup.policy": "compact",
-            "compression.type": "uncompressed",
-            "min.insync.replicas": str(config.transaction_state_log_min_isr),
-            "segment.bytes": str(config.transaction_state_log_segment_bytes),
-            "unclean.leader.election.enable": "false",
-        }
-    elif name == SHARE_STATE_TOPIC:
-        partitions = config.share_coordinator_state_topic_num_partitions
-        replication = config.share_coordinator_state_topic_replication_factor
-        settings = {
-            "cleanup.policy": "delete",
-            "compression.type": "producer",
-            "min.insync.replicas": str(config.share_coordinator_state_topic_min_isr),
-            "retention.ms": "-1",
-            "segment.bytes": str(config.share_coordinator_state_topic_segment_bytes),
-        }
+    settings: dict[str, str] = {}
+    if name in REPLICATION_KEYS:
+        partitions, replication, settings = plan_internal_topic(name, config, registered_brokers)
     else:
         written = config.original
         partitions = config.num_partitions if "num.partitions" in written else BROKER_DEFAULT

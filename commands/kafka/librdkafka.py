@@ -139,13 +139,15 @@ def warn(error: object) -> None:
         print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
 
 
-def warn_of_wrong_address(properties: Mapping[str, str]) -> None:
+def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
     """Warns at once if no broker is reachable at its advertised address. librdkafka reports a silent port only after
-    ten seconds, and without the cause."""
+    ten seconds, and without the cause. With `group`, it also warns if that group cannot get a coordinator."""
     try:
         settings = settings_of(properties, Settings(keeps_trying=True))
-        with Client(parse_addresses(properties["bootstrap.servers"]), settings) as client:
+        with Client(parse_addresses(properties["bootstrap.servers"]), settings, warn=warn) as client:
             client.reach_a_node()
+            if group is not None:
+                client.warn_if_no_coordinator(group)
     except WrongAddressError as error:
         warn(with_remedy(error))
     except ClientError:

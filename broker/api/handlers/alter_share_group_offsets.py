@@ -5,7 +5,7 @@ from __future__ import annotations
 from operator import attrgetter
 
 from broker.api.handlers.context import RequestContext
-from broker.api.handlers.group_requests import share_requests
+from broker.api.handlers.group_requests import require_share_state_topic, share_requests
 from broker.coordinator.share_state.values import NO_START_OFFSET, SharePartitionKey, StateResult, refusal
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
@@ -38,6 +38,8 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
             results[partition] = refusal(ErrorCode.INVALID_REQUEST, f"{offset} is not an offset.")
         else:
             keys[partition] = SharePartitionKey(request.group_id, by_name[name].id, index)
+    if keys:
+        await require_share_state_topic(context)
     altered = await requests.alter_offsets(request.group_id, {key: requested[each] for each, key in keys.items()})
     topics = {
         name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)

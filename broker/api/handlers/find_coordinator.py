@@ -138,7 +138,9 @@ def _find(key_type: int, key: str, refused: frozenset[str], context: RequestCont
     node = context.node
     coordinator = _coordinator(key_type, context)
     topic = node.metadata.image.topics.by_name.get(_TOPICS[key_type])
-    if topic is None or not coordinator.is_active:
+    if topic is None:
+        return NOT_AVAILABLE._replace(message=node.auto_topics.why_missing(_TOPICS[key_type]))
+    if not coordinator.is_active:
         return NOT_AVAILABLE
     partition = topic.partitions.get(coordinator.partition_for(key))
     if partition is None or not node.metadata.is_alive(partition.leader):

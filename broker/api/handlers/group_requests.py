@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.client import ClientInfo
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.java_address import java_address
 
@@ -28,6 +28,18 @@ def share_requests(context: RequestContext) -> ShareRequests:
         message = "Share groups are off, because share.version is 0. `barnabas cluster upgrade` raises it."
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
     return context.node.groups.share
+
+
+async def require_share_state_topic(context: RequestContext) -> None:
+    """Creates `__share_group_state` if it is missing. Raises ApiError with the reason if that fails."""
+    topics = context.node.auto_topics
+    if topics.serves(SHARE_STATE_TOPIC):
+        return
+    topics.create([SHARE_STATE_TOPIC])
+    await topics.until_served([SHARE_STATE_TOPIC])
+    reason = topics.why_missing(SHARE_STATE_TOPIC)
+    if reason is not None:
+        raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, reason)
 
 
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.group_requests import client_of, share_requests, with_offsets_topic
+from broker.api.handlers.group_requests import client_of, require_share_state_topic, share_requests, with_offsets_topic
+from broker.coordinator.groups.modern.members import LEAVING_EPOCH
 from protocol.acls import Operation, ResourceType
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
-from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 
 
 def handle(request: ShareGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
@@ -14,4 +18,13 @@ def handle(request: ShareGroupHeartbeatRequest, context: RequestContext) -> Hand
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
     if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
         raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+
+    async def heartbeat_with_state_topic() -> ShareGroupHeartbeatResponse:
+        await require_share_state_topic(context)
+        response = requests.heartbeat(client_of(context), request)
+        return await response if isinstance(response, asyncio.Future) else response
+
+    # Kafka responds without an error and without partitions, so that the member never learns why it waits.
+    if request.member_epoch != LEAVING_EPOCH and context.node.auto_topics.why_missing(SHARE_STATE_TOPIC):
+        return heartbeat_with_state_topic()
     return with_offsets_topic(context, lambda: requests.heartbeat(client_of(context), request))

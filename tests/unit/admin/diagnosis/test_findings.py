@@ -325,3 +325,24 @@ def test_the_commands_of_remedies_work_when_copied() -> None:
     reach = "-b kafka-1:9092 --command-config client.properties"
     assert remedies["group-rebalances"].endswith(f"""barnabas explain group 'it'"'"'s all' {reach}""")
     assert re.search(rf"barnabas cluster elect --unclean [\w:. -]+ {reach}$", remedies["partition-offline"])
+
+
+@pytest.mark.parametrize(("is_barnabas", "is_set"), [(True, False), (True, True), (False, False)])
+def test_an_internal_topic_that_follows_the_offsets_topic(is_barnabas, is_set):
+    def configure(snapshot):
+        for each in snapshot.brokers:
+            each.configs = {"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "3"}
+            each.configs |= {"metrics.port": "-1"} if is_barnabas else {}
+            each.default_keys = ["transaction.state.log.min.isr"]
+            each.default_keys += [] if is_set else ["transaction.state.log.replication.factor"]
+        return [each.text for each in findings(snapshot) if each.kind.startswith("internal-topic")]
+
+    follows = is_barnabas and not is_set
+    small = healthy()
+    alone(small)
+    assert ["will wait forever" in text for text in configure(small)] == ([] if follows else [True])
+    grown = healthy()
+    one_replica(grown)
+    grown.topics = [msgspec.structs.replace(each, name="__transaction_state") for each in grown.topics[:1]]
+    (text,) = configure(grown)
+    assert ("It followed offsets.topic.replication.factor" in text) == follows

@@ -20,6 +20,7 @@ from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsRes
 from protocol.metadata.topics import TopicRecord
 from protocol.schema import Message
 from tests.support.clock import ManualClock
+from tests.support.controller import broker_record, image_of
 
 
 class TooFewBrokers:
@@ -54,6 +55,69 @@ async def test_too_few_brokers_name_the_key(topic: str, key: str, caplog: pytest
     assert caplog.messages == [
         f"topic {topic} could not be created: too few (INVALID_REPLICATION_FACTOR); start more brokers, or set {key}"
     ]
+
+
+class Accepting(TooFewBrokers):
+    def send(self, request, version=None, *, timeout_s=None):
+        (self.topic,) = request.topics
+        answer = asyncio.get_running_loop().create_future()
+        answer.set_result(
+            CreateTopicsResponse(topics=[CreateTopicsResponse.CreatableTopicResult(name=self.topic.name)])
+        )
+        return answer
+
+
+async def create_and_wait(topics, name):
+    topics.create([name])
+    while topics._tasks:
+        await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(
+    ("name", "prefix"),
+    [(TRANSACTIONS_TOPIC, "transaction.state.log"), ("__share_group_state", "share.coordinator.state.topic")],
+)
+@pytest.mark.parametrize(
+    ("offsets_factor", "own_key", "fenced", "expected"),
+    [
+        (1, None, [False], (1, None)),
+        (1, None, [False, False], (1, None)),
+        (2, None, [False, True], (2, None)),
+        (1, None, [False, True, True], (3, "2")),
+        (3, None, [False], (3, "2")),
+        (4, None, [False], (3, "2")),
+        (1, "replication.factor=3", [False], (3, "2")),
+        (1, "min.isr=2", [False], (3, "2")),
+    ],
+)
+async def test_internal_topics_follow_the_offsets_topic_on_small_clusters(
+    name, prefix, offsets_factor, own_key, fenced, expected, tmp_path, caplog
+):
+    file = tmp_path / "server.properties"
+    file.write_text(
+        "process.roles=broker\nnode.id=1\ncontroller.listener.names=CONTROLLER\n"
+        f"controller.quorum.bootstrap.servers=127.0.0.1:9093\noffsets.topic.replication.factor={offsets_factor}\n"
+        + (f"{prefix}.{own_key}" if own_key else "")
+    )
+    config, controller = load_node_config(file).config, Accepting()
+    topics = AutoTopics(lambda: config, controller, ManualClock())
+    image = image_of(*(broker_record(number, fenced=each) for number, each in enumerate(fenced)))
+    topics.on_metadata(MetadataDelta(EMPTY_IMAGE), image, None)
+    await create_and_wait(topics, name)
+    settings = {each.name: each.value for each in controller.topic.configs}
+    assert (controller.topic.replication_factor, settings.get("min.insync.replicas")) == expected
+    assert (f"{prefix}.replication.factor is not set" in caplog.text) == (expected[0] < 3)
+
+
+async def test_the_reason_for_waiting_clients_lasts_until_the_topic_is_created():
+    config = load_node_config().config
+    topics = AutoTopics(lambda: config, TooFewBrokers(), ManualClock())
+    await create_and_wait(topics, TRANSACTIONS_TOPIC)
+    assert "set transaction.state.log.replication.factor" in topics.why_missing(TRANSACTIONS_TOPIC)
+    assert topics.why_missing(OFFSETS_TOPIC) is None
+    topics._controller = Accepting()
+    await create_and_wait(topics, TRANSACTIONS_TOPIC)
+    assert topics.why_missing(TRANSACTIONS_TOPIC) is None
 
 
 async def test_a_client_that_waits_for_a_topic_does_not_fill_the_log(caplog: pytest.LogCaptureFixture) -> None:

@@ -1,0 +1,181 @@
+"""Starts each complete node properties file of the docs, and follows "From one node to three".
+
+Only addresses and paths are replaced, and the metrics port is disabled.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.support.librdkafka import DEADLINE_S, admin, cluster_of, producer
+from tests.support.node import ROOT, NodeWithFile
+from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
+
+CLUSTER_ID = "3Ctm6m4nRDyB6RY0SkyzLQ"
+ADDRESS = re.compile(r"(?:host\d\.example|localhost|127\.0\.0\.1):\d+")
+INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
+BLOCKS = {
+    f"{page.stem}-{number}": block
+    for page in sorted((ROOT / "docs").glob("*.md"))
+    for number, block in enumerate(re.findall(r"^```properties\n(.*?)^```", page.read_text(), re.M | re.S), 1)
+}
+NODE_FILES = {name: block for name, block in BLOCKS.items() if re.search(r"^process\.roles=", block, re.M)}
+
+
+class Site:
+    """The reader's machines, as directories and ports of this one."""
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self.directory = directory
+        self._stack = stack
+        self._ports = {}
+        self.bootstrap = self.localize("host1.example:9092")
+        self.options = []
+        self.client_settings = {}
+
+    def localize(self, text):
+        def replace(match):
+            host, port = match[0].split(":")
+            key = (host if host.startswith("host") else "host1.example"), port
+            if key not in self._ports:
+                self._ports[key] = free_ports(1)[0]
+            return f"{'localhost' if host == 'localhost' else '127.0.0.1'}:{self._ports[key]}"
+
+        return ADDRESS.sub(replace, text).replace("=certificates/", f"={self.directory}/certificates/")
+
+    def start(self, text, node_id=1, formatting=None):
+        directory = self.directory / f"node{node_id}"
+        directory.mkdir(exist_ok=True)
+        text = re.sub(r"^listeners=.*", lambda line: line[0].replace("host1", f"host{node_id}"), text, flags=re.M)
+        text = re.sub(r"^log\.dirs=.*", f"log.dirs={directory}/data", text, flags=re.M)
+        file = directory / "server.properties"
+        file.write_text(self.localize(text).replace("node.id=1", f"node.id={node_id}") + "metrics.port=-1\n")
+        if formatting:
+            run("format", "-t", CLUSTER_ID, "-c", str(file), formatting)
+        node = NodeWithFile(directory, file)
+        self._stack.callback(node.kill)
+        node.spawn({"CLUSTER_ID": CLUSTER_ID})
+        wait_until(lambda: "Kafka Server started" in node.log_text() or node.process.poll(), "the node has started")
+        assert node.process.poll() is None, node.log_text()
+        return node
+
+    def use_certificates(self):
+        certificates = self.directory / "certificates"
+        script = ["sh", ROOT / "ops/certificates.sh", certificates, "node1", "admin"]
+        subprocess.run(script, check=True, capture_output=True)
+        text = self.localize(next(block for block in BLOCKS.values() if "certificates/admin.pem" in block))
+        (self.directory / "admin.properties").write_text(text)
+        self.bootstrap = re.search(r"bootstrap\.servers=(.*)", text)[1]
+        self.options = ["--command-config", str(self.directory / "admin.properties")]
+        self.client_settings = {
+            "security.protocol": "SSL",
+            "ssl.ca.location": str(certificates / "ca.pem"),
+            "ssl.certificate.location": str(certificates / "admin.pem"),
+            "ssl.key.location": str(certificates / "admin.pem"),
+        }
+
+    def run(self, *arguments, check=True):
+        return run(*arguments, "-b", self.bootstrap, *self.options, check=check)
+
+    def findings(self):
+        found = map(json.loads, self.run("doctor", "--json", check=False).splitlines())
+        return [each["text"] for each in found if each["kind"].startswith("internal-topic")]
+
+    def use_all_features(self, word):
+        """The group and the queue continue after the records of an earlier call."""
+        self.run("produce", "orders", f"plain-{word}")
+        transactional = producer(self.bootstrap, {**self.client_settings, "transactional.id": "shop"})
+        transactional.init_transactions(DEADLINE_S)
+        transactional.begin_transaction()
+        transactional.produce("orders", f"committed-{word}".encode())
+        transactional.commit_transaction(DEADLINE_S)
+        for reader in (("--group", "readers", "--read-committed"), ("--queue", "workers")):
+            assert self.run("consume", "orders", *reader, "-n", "2", "-f", "%v ") == f"plain-{word} committed-{word} "
+
+
+def run(*arguments, check=True):
+    command = [sys.executable, "-m", "barnabas", *arguments]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
+    assert not check or result.returncode == 0, result.stderr
+    return result.stdout
+
+
+@pytest.fixture
+def site(tmp_path):
+    with ExitStack() as stack:
+        yield Site(tmp_path, stack)
+
+
+def test_the_files_are_found():
+    assert {"operate-1", "operate-2", "security-1"} <= set(NODE_FILES)
+
+
+@pytest.mark.parametrize("name", NODE_FILES)
+def test_records_groups_transactions_and_queues_work(site, name):
+    text = NODE_FILES[name]
+    if "ssl.keystore" in text:
+        site.use_certificates()
+    hosts = len(set(re.findall(r"host\d\.example", text)))
+    site.start(text, formatting="--standalone" if hosts else None)
+    for node_id in range(2, hosts + 1):
+        site.start(text, node_id, "--no-initial-controllers")
+    assert site.findings() == []
+    site.use_all_features("first")
+
+
+@pytest.mark.long
+def test_from_one_node_to_three(site):
+    first = site.start(NODE_FILES["operate-1"])
+    site.use_all_features("before")
+    assert first.log_text().count("was created with replication factor 1") == 2
+    first.stop()
+    first.log_file.unlink()
+
+    text = NODE_FILES["operate-2"].replace("min.insync.replicas=2\n", "")
+    first = site.start(text)
+    for node_id in (2, 3):
+        site.start(text, node_id, "--no-initial-controllers")
+    assert [finding.split()[0] for finding in site.findings()] == list(INTERNAL_TOPICS)
+
+    section = (ROOT / "docs/operate.md").read_text().partition("## From one node to three")[2].partition("\n## ")[0]
+    for command in re.findall(r"^ +barnabas (.*)", section, re.M):
+        run(*shlex.split(site.localize(command)), *(["--yes"] if "reassign" in command else []))
+    assert site.findings() == []
+    topics = cluster_of(admin(site.bootstrap)).topics
+    for name in INTERNAL_TOPICS:
+        assert {len(each.replicas) for each in topics[name].partitions.values()} == {3}
+
+    first.stop()
+    site.bootstrap = site.localize("host2.example:9092")
+    site.use_all_features("after")
+
+
+@pytest.mark.parametrize(
+    ("key", "arguments"),
+    [
+        ("offsets.topic.replication.factor", "consume orders --group readers"),
+        ("offsets.topic.replication.factor", "kafka-console-consumer --topic orders"),
+        ("share.coordinator.state.topic.replication.factor", "consume orders --queue workers"),
+    ],
+)
+def test_commands_say_why_they_wait_for_an_internal_topic(site, key, arguments):
+    site.start(f"{NODE_FILES['operate-1']}{key}=2\n")
+    site.run("produce", "orders", "one")
+    errors = site.directory / "stderr"
+    with errors.open("w") as file:
+        command = [sys.executable, "-m", "barnabas", *arguments.split(), "--bootstrap-server", site.bootstrap]
+        process = subprocess.Popen(command, cwd=ROOT, stderr=file)
+    try:
+        wait_until(lambda: f"start more brokers, or set {key}" in errors.read_text(), "the reason is printed")
+    finally:
+        process.kill()
+        process.wait()
