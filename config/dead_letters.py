@@ -14,6 +14,9 @@ TOPIC_NAME: Final = "errors.deadletterqueue.topic.name"
 ENABLE: Final = "errors.deadletterqueue.group.enable"
 PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
+HEADER_PREFIX: Final = "__dlq.errors."
+VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
+"""The header that says why a dead letter lacks the value that its group copies. Kafka does not write it."""
 
 
 def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:

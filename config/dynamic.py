@@ -37,7 +37,7 @@ from config.definition import (
     as_list,
     format_value,
 )
-from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, REFUSALS, TOPIC_KEYS
+from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, REFUSALS, TOPIC_KEYS
 from config.node_config import NodeConfig
 
 _MS_PER_HOUR = 60 * 60 * 1000
@@ -312,7 +312,7 @@ class ConfigLayers:
             if key.name in _GROUP_KEYS_ALONE:
                 chain = [EntrySynonym(key.name, format_value(default), ConfigSource.DEFAULT)]
             else:
-                chain = self._broker_chain(_STREAMS_ASSIGNORS if key.name == _STREAMS_ASSIGNOR else f"group.{key.name}")
+                chain = self._broker_chain(_default_key(key.name))
             value = format_value(default)
             if key.name in overrides:
                 value = format_value(_parsed_or(key, overrides[key.name], default))
@@ -335,7 +335,7 @@ class ConfigLayers:
     def _group_default(self, name: str) -> ConfigValue:
         if name == _STREAMS_ASSIGNOR:
             return as_list(self.effective.value(_STREAMS_ASSIGNORS))[0]
-        return GROUP_KEYS[name].default if name in _GROUP_KEYS_ALONE else self.effective.value(f"group.{name}")
+        return GROUP_KEYS[name].default if name in _GROUP_KEYS_ALONE else self.effective.value(_default_key(name))
 
     def _check_group_bounds(self, name: str, value: ConfigValue) -> None:
         low, high = _group_bounds(name)
@@ -402,6 +402,13 @@ def _check_repetitions(key: ConfigKey | None, text: str) -> None:
 def _raise_all(problems: list[str]) -> None:
     if problems:
         raise ConfigError("\n".join(problems))
+
+
+def _default_key(name: str) -> str:
+    """Returns the broker key that gives the default of a group key."""
+    if name == _STREAMS_ASSIGNOR:
+        return _STREAMS_ASSIGNORS
+    return name if name in OWN_KEYS else f"group.{name}"
 
 
 def _group_bounds(name: str) -> tuple[str | None, str | None]:

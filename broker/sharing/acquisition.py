@@ -4,20 +4,26 @@ A fetch takes three steps. `next_range` names the offsets to look for, the shell
 `acquire` delivers them. Records that came back go first. New ones follow, as far as the limit on locks lets them.
 Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one batch.
 
+Postponed records must not hold up the others. So in a group with a backoff or a delay, the limit on locks counts only
+the records that are available now, acquired or archiving. Kafka counts all offsets from the start offset on.
+
 Records that keep coming back are delivered in ever smaller portions, and alone on their last attempt. So one record
 that kills its consumers does not take its neighbours with it. Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from broker.sharing.runs import ACQUIRED, ARCHIVED, AVAILABLE, Run, Runs
+from broker.sharing.runs import ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
+RUNS_MAX: Final = 10_000
+"""Bounds the memory and the stored state of a partition in which finished and postponed records do not count."""
 _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2
 
@@ -30,6 +36,7 @@ class AcquireParams(NamedTuple):
     """New records come into flight in batches of about this many."""
     is_strict: bool
     """The acquire mode is record_limit."""
+    max_records: int = 0
 
 
 class AcquireRange(NamedTuple):
@@ -47,6 +54,16 @@ class LogBatch(NamedTuple):
     size: int
     producer_id: int
     """-1 unless the batch has records of a transaction."""
+    max_timestamp: int = -1
+
+
+def capacity_of(runs: Runs, settings: ShareSettings) -> int:
+    """Returns how many new records the limit on locks allows. It is negative once a batch has exceeded the limit."""
+    if not settings.postpones_records:
+        return settings.max_record_locks - (runs.end_offset - runs.start_offset)
+    counts = runs.counts
+    active = counts[AVAILABLE] - runs.postponed_count + counts[ACQUIRED] + counts[ARCHIVING]
+    return settings.max_record_locks - active if len(runs.items) < RUNS_MAX else 0
 
 
 def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
@@ -54,22 +71,27 @@ def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
     for run in runs.available:
         if run.is_free:
             return run.first_offset
-    return runs.end_offset if runs.end_offset - runs.start_offset < settings.max_record_locks else None
+    return runs.end_offset if capacity_of(runs, settings) > 0 else None
 
 
 def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> AcquireRange:
     """Returns the offsets that a fetch would acquire from an endless log. `next_offset` must have found one."""
-    capacity = settings.max_record_locks - (runs.end_offset - runs.start_offset)
+    capacity = capacity_of(runs, settings)
     count = left = min(max_records, capacity) if capacity > 0 else max_records
     first_offset = last_offset = runs.end_offset
+    # A response has all batches between its first and its last record, so it must not span a long finished stretch.
+    gap_max = settings.max_record_locks if settings.postpones_records else math.inf
     for run in runs.free():
+        if run.first_offset - last_offset > gap_max:
+            return AcquireRange(first_offset, last_offset, count)
         first_offset, last_offset = min(first_offset, run.first_offset), run.last_offset
         if run.size >= left:
             return AcquireRange(
                 first_offset, run.batch[-1] if run.delivery_count else run.first_offset + left - 1, count
             )
         left -= run.size
-    return AcquireRange(first_offset, runs.end_offset + left - 1 if capacity > 0 else last_offset, count)
+    takes_new = capacity > 0 and runs.end_offset - last_offset <= gap_max
+    return AcquireRange(first_offset, runs.end_offset + left - 1 if takes_new else last_offset, count)
 
 
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
@@ -97,13 +119,25 @@ def acquire(
         _admit(runs, batches, params)
     for batch in aborted:
         skip(runs, batch.base_offset, min(batch.last_offset, runs.end_offset - 1))
+    if settings.delay_ms:
+        _postpone_young(runs, batches, settings.delay_ms, now_s, now_ms)
     taken = _choose(runs, params, requested, batches[-1].last_offset, settings.delivery_count_limit)
     lock_end_s = now_s + settings.lock_duration_ms / 1000
     for run in taken:
         runs.set_state(run, ACQUIRED)
         run.delivery_count += 1
         run.member_id, run.acquired_ms, run.lock_end_s = params.member_id, now_ms, lock_end_s
+        run.max_records = params.max_records
     return taken
+
+
+def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_s: float, now_ms: int) -> None:
+    """A batch is as old as its newest record. It is checked again when it is due, so a change of the clock is safe."""
+    for batch in batches:
+        wait_ms = batch.max_timestamp + delay_ms - now_ms
+        if wait_ms > 0:
+            for run in runs.free_between(batch.base_offset, batch.last_offset):
+                runs.postpone(runs.part(run, batch.base_offset, batch.last_offset), now_s + wait_ms / 1000)
 
 
 def _admit(runs: Runs, batches: Sequence[LogBatch], params: AcquireParams) -> None:

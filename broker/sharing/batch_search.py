@@ -25,8 +25,9 @@ from storage.files import File
 from storage.log import Log
 from storage.log_slice import LogSlice
 
-_HEADER: Final = Struct(">qi4xb4xhi16xq")
-"""Base offset, length, magic, attributes, last offset delta, producer id."""
+_HEADER: Final = Struct(">qi4xb4xhi8xqq")
+"""Base offset, length, magic, attributes, last offset delta, max timestamp, producer id."""
+_V1_TIMESTAMP: Final = Struct(">18xq")
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
 """After a smaller batch, one read brings many headers. After a larger one, it brings one."""
@@ -77,7 +78,7 @@ def _read_headers(file: File, position: int, end: int, last_offset: int, wait: b
             data = bytes(data).ljust(_HEADER.size, b"\0")  # Messages of the formats 0 and 1 can be that short.
         start, limit, size = 0, len(data) - _HEADER.size, 0
         while start <= limit and position < end:
-            base_offset, length, magic, attributes, delta, producer_id = _HEADER.unpack_from(data, start)
+            base_offset, length, magic, attributes, delta, timestamp, producer_id = _HEADER.unpack_from(data, start)
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
                 raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"a batch at position {position} has length {length}")
             size = length + LOG_OVERHEAD_BYTES
@@ -85,9 +86,10 @@ def _read_headers(file: File, position: int, end: int, last_offset: int, wait: b
                 return batches
             if magic < CURRENT_MAGIC:
                 delta = attributes = 0
+                timestamp = _V1_TIMESTAMP.unpack_from(data, start)[0] if magic else -1
             if attributes & (TRANSACTIONAL_FLAG | CONTROL_FLAG) != TRANSACTIONAL_FLAG:
                 producer_id = NO_PRODUCER_ID
-            batches.append(LogBatch(base_offset, base_offset + delta, position, size, producer_id))
+            batches.append(LogBatch(base_offset, base_offset + delta, position, size, producer_id, timestamp))
             if base_offset + delta >= last_offset:
                 return batches
             start += size

@@ -11,7 +11,7 @@ from broker.sharing.views import ShareCounters
 if TYPE_CHECKING:
     from broker.cluster.channel import ForwardingChannel
     from broker.coordinator.share_state.values import Persister
-    from broker.environment.environment import Clock, Executor
+    from broker.environment.environment import Clock, Executor, Random
     from broker.metadata.image import MetadataImage
     from broker.metadata.registrations import Endpoint
     from broker.network.peer import Peer
@@ -24,6 +24,7 @@ class SharingContext:
     replicas: ReplicaManager
     persister: Persister
     clock: Clock
+    random: Random
     executor: Executor
     layers: Callable[[], ConfigLayers]
     image: Callable[[], MetadataImage]

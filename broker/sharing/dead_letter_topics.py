@@ -24,11 +24,18 @@ from storage.validation import prepare_append
 
 TIMEOUT_MS: Final = 25_000
 _NEW_TOPIC: Final = {ENABLE: "true", "message.timestamp.type": "CreateTime"}
+_CONTENT_ERRORS: Final = frozenset(
+    {ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE}
+)
 _CREATED: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
 
 class UnusableTopicError(Exception):
     """The topic does not take the records, and another attempt would not help."""
+
+
+class RefusedBatchError(UnusableTopicError):
+    """The topic refuses a batch for its content, and may take other records."""
 
 
 class Destination(NamedTuple):
@@ -40,7 +47,7 @@ class Destination(NamedTuple):
 
 
 class DeadLetterTopics:
-    """Its calls raise Unusable, or else ApiError, OSError or StorageError if a later attempt may succeed."""
+    """Its calls raise UnusableTopicError, or else ApiError, OSError or StorageError if a later attempt may succeed."""
 
     def __init__(self, context: SharingContext) -> None:
         self._context = context
@@ -127,9 +134,9 @@ class DeadLetterTopics:
 
 
 def _check(code: ErrorCode, problem: str) -> None:
-    if code != ErrorCode.NONE:
-        raise (
-            ApiError(code, f"{problem} ({code.name})")
-            if code.retriable
-            else UnusableTopicError(f"{problem} ({code.name})")
-        )
+    if code == ErrorCode.NONE:
+        return
+    message = f"{problem} ({code.name})"
+    if code.retriable:
+        raise ApiError(code, message)
+    raise RefusedBatchError(message) if code in _CONTENT_ERRORS else UnusableTopicError(message)

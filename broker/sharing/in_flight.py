@@ -10,14 +10,16 @@ KIP-1222.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import math
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.coordinator.share_state.values import StateBatch
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
 from broker.sharing.settings import ShareSettings
-from broker.sharing.views import ShareCounters
+from broker.sharing.views import LockTimeout, ShareCounters
 from protocol.errors import ApiError, ErrorCode
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
@@ -110,6 +112,28 @@ class InFlightRecords:
             run.is_changing = False
         self.runs.drop_finished()
 
+    def back_off(
+        self, failed: Iterable[Run], settings: ShareSettings, now_s: float, random: Callable[[], float]
+    ) -> None:
+        """Postpones the runs that have become free after a delivery."""
+        jitter = random()  # One value for all, so that the records of a batch stay together.
+        for run in failed:
+            if run.is_free and run.delivery_count and run.last_offset >= self.runs.start_offset:
+                self.runs.postpone(run, now_s + settings.backoff_s(run.delivery_count, jitter))
+
+    def merge_finished(self, change: StateChange) -> None:
+        for run in change.runs:
+            if run.state is ACKNOWLEDGED or run.state is ARCHIVED:
+                self.runs.merge_finished(run)
+
+    def reschedule(self, settings: ShareSettings, now_s: float) -> None:
+        """Shortens the waits to new settings. The next fetch checks the age of the records again."""
+        runs = self.runs
+        backoffs = [(run, run.due_s or 0.0) for run in runs.postponed if run.delivery_count and settings.backoff_ms]
+        runs.resume(math.inf)
+        for run, due_s in backoffs:
+            runs.postpone(run, min(due_s, now_s + settings.backoff_s(run.delivery_count, 1.0)))
+
     def roll_back(self, change: StateChange) -> None:
         """Gives the records back to their member, with the locks that they had."""
         assert change.can_roll_back
@@ -156,6 +180,15 @@ class InFlightRecords:
                     ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group."
                 )
             yield first_offset, last_offset, kind
+
+
+def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
+    """Returns the fetch that has the most records among the expired runs."""
+    counts: Counter[tuple[str, int, int]] = Counter()
+    for run in expired:
+        counts[run.member_id, run.acquired_ms, run.max_records] += run.size
+    (((_, _, max_records), count),) = counts.most_common(1)
+    return LockTimeout(now_ms, count, max_records)
 
 
 def _not_held_message(run: Run, first_offset: int) -> str:

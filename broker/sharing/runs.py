@@ -3,7 +3,10 @@
 The runs cover `start_offset` to `end_offset` without a hole. All records below are finished, and none from
 `end_offset` on was ever delivered. A run is cut only where a member treats its records differently, so the work
 depends on the number of runs and not on the number of records. A fetch looks at the available runs alone, because
-thousands of finished ones gather behind one slow record. Counterpart: InFlightBatch, InFlightState, RecordState.
+thousands of finished ones gather behind one slow record.
+
+An available run can be postponed, for a backoff or a delay. Only this leader knows that: the stored state is AVAILABLE.
+Counterpart: InFlightBatch, InFlightState, RecordState.
 """
 
 from __future__ import annotations
@@ -35,6 +38,7 @@ ARCHIVING: Final = RecordState.ARCHIVING
 ARCHIVED: Final = RecordState.ARCHIVED
 
 _FIRST: Final = attrgetter("first_offset")
+_DUE: Final = attrgetter("due_s")
 _LAST: Final = attrgetter("last_offset")
 
 
@@ -48,7 +52,10 @@ class Run(msgspec.Struct, gc=False, eq=False):
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0
-    """These three describe the last delivery."""
+    max_records: int = 0
+    """These four describe the last delivery. `max_records` is the limit that the member has asked for."""
+    due_s: float | None = None
+    """The end of its wait, while it is postponed."""
     is_rejected: bool = False
     is_changing: bool = False
     """The state is on its way to the share coordinator. Until it is there, the run is neither cut nor changed."""
@@ -64,14 +71,17 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
 
 class Runs:
-    __slots__ = ("available", "counts", "end_offset", "items", "start_offset")
+    __slots__ = ("available", "counts", "end_offset", "items", "postponed", "postponed_count", "start_offset")
 
     def __init__(self, start_offset: int) -> None:
         self.start_offset = start_offset
         self.end_offset = start_offset
         self.items: list[Run] = []
         self.available: list[Run] = []
-        """The items in the state AVAILABLE, in order."""
+        """The items in the state AVAILABLE that are not postponed, in order."""
+        self.postponed: list[Run] = []
+        """The other available items, in the order of `due_s`."""
+        self.postponed_count = 0
         self.counts = [0] * len(RecordState)
         """How many records are in each state."""
 
@@ -125,6 +135,35 @@ class Runs:
                 insort(self.available, run, key=_FIRST)
         run.state = state
 
+    def postpone(self, run: Run, due_s: float) -> None:
+        """Keeps a free run from being acquired until `due_s`."""
+        del self.available[bisect_left(self.available, run.first_offset, key=_FIRST)]
+        run.due_s = due_s
+        insort(self.postponed, run, key=_DUE)
+        self.postponed_count += run.size
+
+    def resume(self, now_s: float) -> list[Run]:
+        """Frees the postponed runs that are due, and returns them."""
+        due = self.postponed[: bisect_right(self.postponed, now_s, key=_DUE)]
+        del self.postponed[: len(due)]
+        for run in due:
+            run.due_s = None
+            insort(self.available, run, key=_FIRST)
+            self.postponed_count -= run.size
+        return due
+
+    def merge_finished(self, run: Run) -> None:
+        """Joins a finished run with equal neighbours. Any number of records can finish behind a postponed one."""
+        items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
+        if index == len(items) or items[index] is not run:
+            return  # The start offset has passed it, or a neighbour has absorbed it.
+        for at in (index, index - 1):
+            if 0 <= at < len(items) - 1:
+                left, right = items[at], items[at + 1]
+                is_equal = (left.state, left.delivery_count) == (right.state, right.delivery_count)
+                if is_equal and not (left.is_changing or right.is_changing):
+                    left.last_offset = items.pop(at + 1).last_offset
+
     def drop_finished(self) -> None:
         """Moves the start past the records that are finished for good."""
         offset = self.start_offset
@@ -137,15 +176,20 @@ class Runs:
     def drop_below(self, offset: int) -> None:
         if offset <= self.start_offset:
             return
-        gone = 0
+        gone, postponed_gone = 0, 0
         for run in self.items:
+            count = min(run.last_offset + 1, offset) - run.first_offset
+            self.counts[run.state] -= count
+            if run.due_s is not None:
+                postponed_gone += count
             if run.last_offset >= offset:
-                self.counts[run.state] -= offset - run.first_offset
                 run.first_offset = offset
                 break
-            self.counts[run.state] -= run.size
             gone += 1
         del self.items[:gone]
+        if postponed_gone:
+            self.postponed = [run for run in self.postponed if run.last_offset >= offset]
+            self.postponed_count -= postponed_gone
         del self.available[: bisect_left(self.available, offset, key=_LAST)]
         self.start_offset = offset
         self.end_offset = max(self.end_offset, offset)

@@ -6,10 +6,12 @@ Counterpart: ShareGroupConfigProvider.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from config.dead_letters import DEAD_LETTERS_VERSION, TOPIC_NAME
 from config.dynamic import ConfigLayers
+
+JITTER_MAX: Final = 0.2
 
 
 class ShareSettings(NamedTuple):
@@ -22,10 +24,25 @@ class ShareSettings(NamedTuple):
     dead_letter_topic: str = ""
     """Empty if the group has none."""
     copies_records: bool = False
+    is_strict: bool | None = None
+    """Whether members get at most `max_records`. With None, that begins when a lock expires on more."""
+    backoff_ms: int = 0
+    backoff_max_ms: int = 300_000
+    delay_ms: int = 0
+
+    @property
+    def postpones_records(self) -> bool:
+        return self.backoff_ms > 0 or self.delay_ms > 0
+
+    def backoff_s(self, delivery_count: int, jitter: float) -> float:
+        """Returns the wait after a failed delivery. `jitter`, from 0 to 1, only lengthens it."""
+        wait_ms = self.backoff_ms * 2.0 ** min(delivery_count - 1, 31) * (1 + JITTER_MAX * jitter)
+        return min(wait_ms, max(self.backoff_ms, self.backoff_max_ms)) / 1000
 
 
 def share_settings(layers: ConfigLayers, overrides: Mapping[str, str], share_version: int) -> ShareSettings:
     dead_letter_topic = str(layers.group_value(TOPIC_NAME, overrides) or "")
+    is_strict = layers.group_value("barnabas.share.strict.limit", overrides)
     return ShareSettings(
         lock_duration_ms=layers.group_number("share.record.lock.duration.ms", overrides),
         delivery_count_limit=layers.group_number("share.delivery.count.limit", overrides),
@@ -35,4 +52,8 @@ def share_settings(layers: ConfigLayers, overrides: Mapping[str, str], share_ver
         auto_offset_reset=str(layers.group_value("share.auto.offset.reset", overrides)),
         dead_letter_topic=dead_letter_topic if share_version >= DEAD_LETTERS_VERSION else "",
         copies_records=bool(layers.group_value("errors.deadletterqueue.copy.record.enable", overrides)),
+        is_strict=None if is_strict is None else bool(is_strict),
+        backoff_ms=layers.group_number("barnabas.share.backoff.ms", overrides),
+        backoff_max_ms=layers.group_number("barnabas.share.backoff.max.ms", overrides),
+        delay_ms=layers.group_number("barnabas.share.delay.ms", overrides),
     )

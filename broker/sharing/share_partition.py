@@ -1,15 +1,16 @@
-"""One partition as one share group reads it: the shell around the records in flight.
+"""One partition as one share group reads it: the I/O around the records in flight.
 
 It loads their state from the share coordinator, finds records in the log, writes changes back, and keeps one timer for
-all locks. Fetches that wait are served in the order in which they came, and only while there are records: an append
-does not wake a hundred idle workers. A share partition lives no longer than the leadership that loaded it. After
-`close` it does nothing more. Counterpart: SharePartition.
+all locks and postponed records. Waiting fetches are served in the order of their arrival, and only while there are
+records: an append does not wake a hundred idle workers. A share partition lives no longer than the leadership that
+loaded it. After `close` it does nothing more. Counterpart: SharePartition.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Sequence
 from functools import partial
@@ -32,18 +33,18 @@ from broker.sharing import acquisition
 from broker.sharing.acquisition import AcquireParams
 from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, readable_end
 from broker.sharing.context import SharingContext
-from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange
+from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange, largest_timeout
 from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
 from broker.sharing.settings import ShareSettings
 from broker.sharing.state_recovery import recover_state
-from broker.sharing.views import PartitionView, RunView
+from broker.sharing.views import LockTimeout, PartitionView, RunView
 from config.definition import offset_reset_duration_ms
 from protocol.errors import ApiError, ErrorCode, StorageError
 
 logger = logging.getLogger(__name__)
 
 SEARCHES_AT_ONCE: Final = 4
-"""How often one loop iteration looks further, after finding only gaps and aborted records."""
+"""How often one loop iteration looks further, after finding only gaps, aborted records and delayed ones."""
 VERIFY_INTERVAL_S: Final = 5.0
 """A share partition that members fetch from without writing checks this often whether its state was replaced."""
 _TICK_S: Final = 0.001
@@ -111,10 +112,16 @@ class SharePartition:
         self._verify_due_s = 0.0
         self._is_verifying = self._is_paused = False
         self._records: InFlightRecords | None = None
+        self._settings = group.settings
+        """The settings by which records were postponed."""
+        self._last_timeout: LockTimeout | None = None
+        self._has_turned_strict = False
         self._jobs = 0
         """How many calls are under way, to the share coordinator or to the dead letter topic."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
+        self._lock_due_s = math.inf
+        """No lock ends before this time."""
         self._is_wake_scheduled = False
         self._is_reading_disk = False
         self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
@@ -182,6 +189,9 @@ class SharePartition:
         for run in archiving:
             # The cause is not stored. Kafka guesses it the same way.
             run.is_rejected = run.delivery_count < self.group.settings.delivery_count_limit
+        if stored.leader_epoch != self._leader_epoch:
+            # The time of a failure is not stored, so a new leader restarts the backoff. The same one has let it end.
+            self._back_off(records, list(records.runs.available))
         self._write_dead_letters(archiving)
         self.wake()
 
@@ -191,7 +201,9 @@ class SharePartition:
 
     @property
     def is_busy(self) -> bool:
-        return self._jobs > 0
+        """Whether closing it would lose the result of a call, or cut a backoff short."""
+        postponed = () if self._records is None else self._records.runs.postponed
+        return self._jobs > 0 or any(run.delivery_count for run in postponed)
 
     def is_still_leader(self) -> bool:
         """Whether this broker has led the partition without a break. Two epochs at once may hide another leader."""
@@ -223,10 +235,8 @@ class SharePartition:
         self._is_verifying = self._is_paused = False
         self._confirm_progress(*confirmed)
         # Two seeks in a row, and a group that is deleted and created again, can have the same state epoch.
-        has_moved = (
-            summary.start_offset,
-            summary.delivery_complete_count,
-        ) < confirmed or summary.start_offset > runs.start_offset
+        progress = summary.start_offset, summary.delivery_complete_count
+        has_moved = progress < confirmed or summary.start_offset > runs.start_offset
         if summary.error == ErrorCode.NONE and (summary.state_epoch != self._state_epoch or has_moved):
             self.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
         self.wake()
@@ -266,12 +276,24 @@ class SharePartition:
         if self._records is None or self._is_reading_disk or self._is_paused:
             return None
         runs, replica_log = self._records.runs, self.replica.log
+        if settings is not self._settings:
+            self._apply_settings(self._records, settings)
         offset = acquisition.next_offset(runs, settings)
         if offset is not None and offset < replica_log.log_start_offset:
             runs.drop_below(replica_log.log_start_offset)
             runs.drop_finished()
+            self._store_start()  # The lag is computed from the stored state.
             offset = acquisition.next_offset(runs, settings)
         return offset if offset is not None and offset < readable_end(replica_log, settings.is_read_committed) else None
+
+    def _apply_settings(self, records: InFlightRecords, settings: ShareSettings) -> None:
+        before, self._settings = self._settings, settings
+        if records.runs.postponed and before != settings:
+            records.reschedule(settings, self._context.clock.monotonic())
+            self._watch_postponed(records.runs)
+
+    def _is_strict(self, settings: ShareSettings) -> bool:
+        return self._has_turned_strict if settings.is_strict is None else settings.is_strict
 
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
         """Returns how many bytes a fetch could get, or `max_bytes` if it has to look for itself."""
@@ -290,6 +312,8 @@ class SharePartition:
         self, params: AcquireParams, max_records: int, max_bytes: int, settings: ShareSettings, *, min_one_batch: bool
     ) -> Delivery | None:
         """Locks records for a member. Raises ApiError if the log cannot be read."""
+        if not params.is_strict and self._is_strict(settings):
+            params = params._replace(is_strict=True)
         for _ in range(SEARCHES_AT_ONCE):
             if self._records is None or self.next_offset(settings) is None:
                 return None
@@ -307,9 +331,10 @@ class SharePartition:
                 continue
             now_s, now_ms = clock.monotonic(), clock.wall_ms()
             taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
+            self._watch_postponed(runs)
             if taken:
                 return self._delivery(taken, found)
-        self.wake()
+        self._loop.call_soon(self.wake)  # A new fetch is not among the waiters yet.
         return None
 
     def _find(self, search: BatchQuery) -> FoundBatches | None:
@@ -398,20 +423,56 @@ class SharePartition:
             self._write(change)
 
     def _watch_lock(self, end_s: float | None) -> None:
+        if end_s is not None and end_s < math.inf:
+            self._lock_due_s = min(self._lock_due_s, end_s)
+            self._set_timer(end_s)
+
+    def _set_timer(self, end_s: float | None) -> None:
         if end_s is None or self.failure is not None or (self._timer is not None and self._timer_due_s <= end_s):
             return
         if self._timer is not None:
             self._timer.cancel()
         self._timer_due_s = end_s
-        self._timer = self._loop.call_later(max(0.0, end_s - self._context.clock.monotonic()) + _TICK_S, self._expire)
+        self._timer = self._loop.call_later(max(0.0, end_s - self._context.clock.monotonic()) + _TICK_S, self._on_timer)
 
-    def _expire(self) -> None:
-        assert self._records is not None
+    def _watch_postponed(self, runs: Runs) -> None:
+        if runs.postponed:
+            self._set_timer(runs.postponed[0].due_s)
+
+    def _on_timer(self) -> None:
+        records, settings, now_s = self._records, self.group.settings, self._context.clock.monotonic()
+        assert records is not None
         self._timer = None
-        change = self._records.expire(self.group.settings, self._context.clock.monotonic())
-        self._watch_lock(self._records.next_lock_end_s)
-        if change.runs:
+        if records.runs.resume(now_s):
+            self.wake()
+        # Postponed records can make this timer frequent, and finding expired locks walks all runs.
+        change = records.expire(settings, now_s) if now_s >= self._lock_due_s else None
+        if change is not None:
+            self._lock_due_s = records.next_lock_end_s or math.inf
+        self._watch_lock(self._lock_due_s)
+        self._watch_postponed(records.runs)
+        if change is not None and change.runs:
+            self._note_timeout(largest_timeout(change.runs, self._context.clock.wall_ms()), settings)
             self._write(change)
+        else:
+            self.group.retire(self)
+
+    def _note_timeout(self, timeout: LockTimeout, settings: ShareSettings) -> None:
+        self._last_timeout = timeout
+        if timeout.records > timeout.max_records and settings.is_strict is None and not self._has_turned_strict:
+            self._has_turned_strict = True
+            logger.warning(
+                "share group %r: a lock expired on %d records of %s, although the worker had asked for %d; from now on "
+                "workers get no more than they ask for there (barnabas.share.strict.limit)",
+                *(self.key.group_id, timeout.records, self.replica.topic_partition, timeout.max_records),
+            )
+
+    def _back_off(self, records: InFlightRecords, failed: Sequence[Run]) -> None:
+        settings = self.group.settings
+        if settings.backoff_ms:
+            self._apply_settings(records, settings)
+            records.back_off(failed, settings, self._context.clock.monotonic(), self._context.random.random)
+            self._watch_postponed(records.runs)
 
     def _write(self, change: StateChange, on_written: OnWritten | None = None) -> None:
         records = self._records
@@ -444,6 +505,9 @@ class SharePartition:
             if error is not None and not change.runs:
                 self._is_start_stored = False  # The next delivery tries again.
             records.commit(change)
+            if self.group.settings.postpones_records:
+                self._back_off(records, change.runs)
+                records.merge_finished(change)
             if records.runs.counts[ARCHIVING]:
                 self._write_dead_letters([run for run in change.runs if run.state is ARCHIVING])
             self.wake()
@@ -465,8 +529,11 @@ class SharePartition:
         if self._records is None:
             return None
         runs, (topic, partition) = self._records.runs, self.replica.topic_partition
-        shown, locks = _run_views(runs, self._context.clock.monotonic()), self.group.settings.max_record_locks
-        return PartitionView(self.key.group_id, topic, partition, runs.start_offset, runs.end_offset, locks, shown)
+        shown, settings = _run_views(runs, self._context.clock.monotonic()), self.group.settings
+        offsets, is_full = (runs.start_offset, runs.end_offset), acquisition.capacity_of(runs, settings) <= 0
+        return PartitionView(
+            self.key.group_id, topic, partition, *offsets, is_full, shown, self._last_timeout, self._is_strict(settings)
+        )
 
 
 def _run_views(runs: Runs, now_s: float) -> list[RunView]:
@@ -477,6 +544,10 @@ def _run_views(runs: Runs, now_s: float) -> list[RunView]:
         if run.state is ACQUIRED:
             left_ms = max(0, round((run.lock_end_s - now_s) * 1000))
             view = view._replace(member_id=run.member_id, acquired_ms=run.acquired_ms, lock_left_ms=left_ms)
+        elif run.due_s is not None and run.delivery_count:
+            view = view._replace(backoff_left_ms=max(1, round((run.due_s - now_s) * 1000)))
+        elif run.due_s is not None:
+            view = view._replace(state="delayed")
         if views and views[-1][2:] == view[2:]:
             view = view._replace(first_offset=views.pop().first_offset)
         views.append(view)

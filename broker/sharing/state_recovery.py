@@ -12,8 +12,16 @@ from __future__ import annotations
 import logging
 from collections.abc import Generator, Sequence
 
-from broker.coordinator.share_state.values import Call, Initialize, Read, ReadSummary, StateBatch, StateResult, Write
-from broker.sharing.runs import ACKNOWLEDGED, ARCHIVED
+from broker.coordinator.share_state.values import (
+    Call,
+    Initialize,
+    Read,
+    ReadSummary,
+    StateBatch,
+    StateResult,
+    Write,
+    complete_count_from,
+)
 from storage.checkpoints import EpochEntry
 from storage.log import Log
 
@@ -77,7 +85,7 @@ def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> li
         for each in stored.batches
         if each.first_offset < end_offset
     ]
-    count = sum(last - first + 1 for first, last, state, _ in kept if state in (ACKNOWLEDGED, ARCHIVED))
+    count = complete_count_from(kept, start_offset)
     return [
         Initialize(stored.state_epoch, start_offset),
         Write(stored.state_epoch, leader_epoch, start_offset, count, kept),

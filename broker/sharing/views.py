@@ -13,6 +13,7 @@ class ShareCounters:
         "acquired",
         "dead_letters",
         "dead_letters_failed",
+        "dead_letters_without_value",
         "lock_timeouts",
         "over_delivery_limit",
         "session_evictions",
@@ -27,6 +28,8 @@ class ShareCounters:
         self.dead_letters = 0
         self.dead_letters_failed = 0
         """Records that were archived although their dead letter topic did not take them."""
+        self.dead_letters_without_value = 0
+        """Dead letters that lack the value although the group copies records."""
         self.session_evictions = 0
         """Sessions that ended with their connection."""
 
@@ -35,12 +38,21 @@ class RunView(NamedTuple):
     first_offset: int
     last_offset: int
     state: str
-    """available, acquired, acknowledged, archiving or archived"""
+    """available, delayed, acquired, acknowledged, archiving or archived"""
     delivery_count: int
     member_id: str = ""
     acquired_ms: int = 0
     lock_left_ms: int = 0
     """These three are set only for acquired records."""
+    backoff_left_ms: int = 0
+
+
+class LockTimeout(NamedTuple):
+    at_ms: int
+    records: int
+    """How many records of one fetch were unfinished when their lock expired."""
+    max_records: int
+    """How many the member had asked for."""
 
 
 class PartitionView(NamedTuple):
@@ -50,5 +62,8 @@ class PartitionView(NamedTuple):
     start_offset: int
     end_offset: int
     """The first offset that was never in flight."""
-    max_record_locks: int
+    is_full: bool
+    """Whether the limit on locks allows no new records."""
     runs: list[RunView]
+    last_timeout: LockTimeout | None
+    is_strict: bool

@@ -9,13 +9,13 @@ from broker.web.metrics.page import Slices
 
 if TYPE_CHECKING:
     from broker.node.node import Node
-    from broker.sharing.views import RunView
+    from broker.sharing.views import PartitionView, RunView
 
 RUNS_MAX: Final = 100
 """Each partition lists its oldest runs, because they hold back the others."""
 ALL_RUNS_MAX: Final = 50_000
 """After this many runs, the remaining partitions report only counts."""
-_OPEN: Final = ("available", "acquired")
+_OPEN: Final = ("available", "delayed", "acquired")
 
 
 async def queues(node: Node, now_ms: int, slices: Slices) -> dict[str, dict[str, Any]]:
@@ -32,12 +32,26 @@ async def queues(node: Node, now_ms: int, slices: Slices) -> dict[str, dict[str,
         found.setdefault(view.group_id, {})[f"{view.topic}-{view.partition}"] = {
             "start_offset": view.start_offset,
             "records": unread + sum(run.last_offset - run.first_offset + 1 for run in runs),
-            "is_full": unread > 0 and view.end_offset - view.start_offset >= view.max_record_locks,
+            "is_full": unread > 0 and view.is_full,
             "runs": [_run(run, now_ms) for run in shown],
             "more_runs": len(delivered) - len(shown),
+            "is_delayed": any(run.state == "delayed" for run in runs),
+            "lock_timeout": _lock_timeout(view, now_ms),
         }
         await slices.pause()
     return found
+
+
+def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:
+    if view.last_timeout is None:
+        return None
+    at_ms, records, max_records = view.last_timeout
+    return {
+        "ago_ms": max(0, now_ms - at_ms),
+        "records": records,
+        "max_records": max_records,
+        "is_strict": view.is_strict,
+    }
 
 
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
@@ -46,4 +60,6 @@ def _run(run: RunView, now_ms: int) -> dict[str, int]:
     if run.state == "acquired":
         held_ms = max(0, now_ms - run.acquired_ms)
         found |= {"member": zlib.crc32(run.member_id.encode()), "held_ms": held_ms, "lock_left_ms": run.lock_left_ms}
+    elif run.backoff_left_ms:
+        found["backoff_left_ms"] = run.backoff_left_ms
     return found

@@ -373,7 +373,8 @@ def every_key_of_a_topic(b: Client, v: int) -> None:
 @cases("IncrementalAlterConfigs", LAST)
 def every_key_of_a_group(b: Client, v: int) -> None:
     for key in GROUP_KEYS.values():
-        judged(b, GROUP, b.name("g"), key)
+        if key.name not in OWN_KEYS:
+            judged(b, GROUP, b.name("g"), key)
 
 
 def is_judged(key: ConfigKey) -> bool:

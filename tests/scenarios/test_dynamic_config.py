@@ -51,6 +51,11 @@ NOT_SHOWN = {
         for name in (*BROKER_KEYS, *TOPIC_KEYS)
         if name.startswith("errors.deadletterqueue.")
     },
+    **{
+        name: "is for queues: tests/unit/broker/sharing/test_scheduling.py"
+        for name in BROKER_KEYS
+        if name.startswith("barnabas.share.")
+    },
     "barnabas.compatible.release": "is for clusters from ZooKeeper: tests/unit/zookeeper/migration/test_old_cluster.py",
     "log.cleaner.backoff.ms": "how soon compaction begins shows in time alone",
     "log.cleaner.dedupe.buffer.size": _OF_PASSES,

@@ -1,4 +1,5 @@
 """Queues: in the end a worker has accepted each record, or it is in the dead letter topic for a reason.
+No record is delivered before its delay or its backoff has passed.
 
 The check listens at the leaders, because the answer with a delivery may never reach its worker.
 """
@@ -22,6 +23,7 @@ from broker.sharing.share_partition import Delivery, SharePartition
 from protocol.errors import ErrorCode
 from tests.simulation.check import Check
 from tests.simulation.check_records import final_records, records_at_leaders
+from tests.simulation.clients import TOPIC
 from tests.simulation.machine import Machine
 from tests.simulation.queue_history import Fate, Verdict
 from tests.simulation.workers import DEAD_LETTERS, DELIVERIES_MAX, QUEUE
@@ -37,7 +39,9 @@ class QueueCheck(Check):
     def listening(self) -> Iterator[None]:
         history, loop = self.world.queue_history, self.world.loop
         acquire, on_write = SharePartition.acquire, SharePartition._on_write
-        close_session = SharePartitionManager.close_session
+        write, close_session = SharePartition._write, SharePartitionManager.close_session
+        begun_s: dict[Run, float] = {}
+        is_strict = self.world.plan.queue_settings.get("barnabas.share.strict.limit") == "true"
 
         def acquiring(
             partition: SharePartition, params: AcquireParams, *arguments: Any, **options: Any
@@ -47,7 +51,18 @@ class QueueCheck(Check):
                 offsets = _offsets(delivery.runs)
                 broker_id, epoch = _broker_id(partition.group.context), partition._leader_epoch
                 history.handed_out(params.member_id, broker_id, epoch, partition.key.partition, offsets, loop.now)
+                if is_strict and len(offsets) > params.max_records:
+                    self.violation(f"{params.member_id} asks for {params.max_records} records, and gets {len(offsets)}")
+                for run in delivery.runs:
+                    history.check_backoff(epoch, partition.key.partition, _offsets([run]), run.delivery_count, loop.now)
+                now_ms = partition.group.context.clock.wall_ms()
+                for fate in (history.fates[partition.key.partition, offset] for offset in offsets):
+                    fate.earliest_ms = min(fate.earliest_ms, now_ms)
             return delivery
+
+        def writing(partition: SharePartition, change: StateChange, *then: Any) -> None:
+            begun_s.update(dict.fromkeys(change.runs, loop.now))
+            write(partition, change, *then)
 
         def written(
             partition: SharePartition, records: Any, change: StateChange, progress: Any, then: Any, result: StateResult
@@ -55,6 +70,11 @@ class QueueCheck(Check):
             if result.error == ErrorCode.NONE:
                 ended = _offsets(run for run in change.runs if run.state is not AVAILABLE)
                 history.end_stored(partition._leader_epoch, partition.key.partition, ended)
+                for run in (each for each in change.runs if each.state is AVAILABLE):
+                    count, due_s = run.delivery_count, begun_s[run] + self._backoff_s(run.delivery_count)
+                    history.failure_stored(
+                        partition._leader_epoch, partition.key.partition, _offsets([run]), count, due_s
+                    )
             elif result.error == ErrorCode.FENCED_LEADER_EPOCH:
                 self.world.counts["fenced writes"] += 1
             on_write(partition, records, change, progress, then, result)
@@ -65,15 +85,32 @@ class QueueCheck(Check):
 
         with (
             patch.object(SharePartition, "acquire", acquiring),
+            patch.object(SharePartition, "_write", writing),
             patch.object(SharePartition, "_on_write", written),
             patch.object(SharePartitionManager, "close_session", closing),
         ):
             yield
 
+    def _setting_ms(self, name: str) -> int:
+        return int(self.world.plan.queue_settings.get(f"barnabas.share.{name}.ms", 0))
+
+    def _backoff_s(self, delivery_count: int) -> float:
+        """Returns the least that a backoff lasts, whatever the leader's clock does."""
+        first_ms, max_ms = self._setting_ms("backoff"), self._setting_ms("backoff.max")
+        return min(first_ms << (delivery_count - 1), max(first_ms, max_ms)) / 1000 * (1 - self.world.plan.drift)
+
+    def _check_delay(self) -> None:
+        delay_ms, fates = self._setting_ms("delay"), self.world.queue_history.fates
+        for partition, record in records_at_leaders(self.world, TOPIC) if delay_ms else ():
+            age_ms = fates.get((partition, record.offset), Fate()).earliest_ms - record.timestamp
+            if age_ms < delay_ms:
+                self.violation(f"early: offset {record.offset} of {partition} is delivered at the age of {age_ms} ms")
+
     def finish(self) -> None:
         world, fates = self.world, self.world.queue_history.fates
         if not world.plan.workers:
             return
+        self._check_delay()
         set_aside = set()
         for _, letter in records_at_leaders(world, DEAD_LETTERS):
             headers = {name: bytes(value or b"") for name, value in letter.headers}

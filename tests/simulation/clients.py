@@ -227,8 +227,12 @@ class Batch(NamedTuple):
 class Producer(Client):
     """One batch at a time for each partition, repeated until it is acknowledged."""
 
-    def __init__(self, *arguments: Any, register: Register, partitions: int, think_s: float) -> None:
+    def __init__(
+        self, *arguments: Any, register: Register, partitions: int, think_s: float, uses_clock: bool = False
+    ) -> None:
+        """With `uses_clock`, timestamps are the present time, as a queue with a delay needs them."""
         super().__init__(*arguments)
+        self._uses_clock = uses_clock
         self._register = register
         self._partitions = partitions
         self._think_s = think_s
@@ -254,7 +258,8 @@ class Producer(Client):
             f"{self.name}:{partition}:{number + i}:".encode() + b"x" * self.rng.randrange(200) for i in range(count)
         ]
         self._register.sent(partition, values)
-        records = [Record(i, WALL_START_MS + number + i, None, value) for i, value in enumerate(values)]
+        first_ms = WALL_START_MS + (int(self.loop.now * 1000) if self._uses_clock else number)
+        records = [Record(i, first_ms + i, None, value) for i, value in enumerate(values)]
         data = build_batch(records, producer_id=self._producer_id, producer_epoch=self._epoch, base_sequence=number)
         part = ProduceRequest.PartitionProduceData(index=partition, records=data)
         topic = ProduceRequest.TopicProduceData(name=self.topic, partition_data=[part])

@@ -51,6 +51,8 @@ class Plan:
     """Whether `eligible.leader.replicas.version` is 1, as in a fresh cluster."""
     workers: int = 0
     """Members of a share group, which takes the topic as a queue."""
+    queue_settings: dict[str, str] = field(default_factory=dict)
+    """The strict limit, the backoff and the delay of that group."""
     floor: dict[str, int] = field(default_factory=dict)
     """Faults go on until so much of each has happened, within reason."""
     kinds: tuple[str, ...] = ()
@@ -78,6 +80,8 @@ LIGHT: Final = range(2_000_000, 3_000_000)
 """These of them leave out transactions, tables and deleted topics, and take less than half of the time."""
 QUEUES: Final = range(3_000_000, 4_000_000)
 """These seeds are light too. They have a share group in place of the consumer group."""
+SCHEDULED: Final = range(3_500_000, 4_000_000)
+"""In these of them the share group has a backoff, a delay or both."""
 OF_TRANSACTIONS: Final = ("commits", "aborts", "fencings", "coordinator changes")
 LAST_REPLICA_FAULTS: Final = (
     *("last_loses_power",) * 6, "isolate", "isolate_leader", "isolate_coordinator", "reset", "slow_links",
@@ -104,7 +108,16 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     if seed in LIGHT or seed in QUEUES:
         floor = {name: least for name, least in plan.floor.items() if name not in _left_out(seed)}
         plan = replace(plan, transactors=0, copiers=0, tables=0, recreators=0, faults=5, calm_s=2.0, floor=floor)
+    if seed in SCHEDULED:
+        plan = replace(plan, queue_settings=_draw_queue_settings(rng))
     return replace(plan, workers=plan.members, members=0, committers=0) if seed in QUEUES else plan
+
+
+def _draw_queue_settings(rng: random.Random) -> dict[str, str]:
+    backoff_ms, delay_ms = rng.choice(((300, 0), (2000, 0), (0, 2500), (300, 1000), (1000, 200)))
+    settings = {"backoff.ms": backoff_ms, "backoff.max.ms": rng.choice((500, 3000)), "delay.ms": delay_ms}
+    strict = rng.choice(({}, {"strict.limit": "true"}, {"strict.limit": "false"}))
+    return {f"barnabas.share.{key}": str(value) for key, value in {**settings, **strict}.items()}
 
 
 def _left_out(seed: int) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from broker.coordinator.share_state.log_pruner import LogPruner
 from broker.coordinator.share_state.share_shard import ShareShard
 from broker.coordinator.share_state.stored_state import StoredStates
 from broker.coordinator.share_state.values import StateBatch, Write
+from broker.sharing import acquisition
 from broker.sharing.dead_letters import DeadLetterWriter
 from broker.sharing.in_flight import InFlightRecords
 from broker.sharing.runs import ARCHIVED
@@ -72,7 +73,31 @@ def _deposed_leaders_write() -> AbstractContextManager[Any]:
     return patch.object(ShareShard, "_write", wrong)
 
 
+def _backoff_forgotten() -> AbstractContextManager[Any]:
+    right = InFlightRecords.back_off
+
+    def wrong(records: InFlightRecords, failed: list[Any], *rest: Any) -> None:
+        right(records, [run for run in failed if run.member_id], *rest)
+
+    return patch.object(InFlightRecords, "back_off", wrong)
+
+
+def _delay_halved() -> AbstractContextManager[Any]:
+    right = acquisition._postpone_young
+    return patch.object(
+        acquisition, "_postpone_young", lambda runs, batches, ms, *now: right(runs, batches, ms // 2, *now)
+    )
+
+
 QUEUE_BUGS: Final = (
+    Bug(
+        "backoff-forgotten", "a new leader ignores the backoff", _backoff_forgotten, DEATHS,
+        changes={**CHANGES, "queue_settings": {"barnabas.share.backoff.ms": "15000"}},
+    ),
+    Bug(
+        "delay-halved", "records are delivered at half of the delay", _delay_halved, ("reset",),
+        changes={**CHANGES, "queue_settings": {"barnabas.share.delay.ms": "2000"}},
+    ),
     Bug("locks-end-together", "the end of one lock ends all", _locks_end_together, ("reset",), changes=CHANGES),
     Bug(
         "holes-count-as-done", "a new leader skips open records before an acknowledged one", _holes_count_as_done,

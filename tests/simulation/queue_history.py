@@ -10,6 +10,7 @@ leader that gave it, as in Kafka. A leader goes by the epoch in which it read th
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -46,6 +47,10 @@ class Fate:
     """The leader epoch in which its acceptance or rejection was confirmed."""
     stored_in: int | None = None
     """The first leader epoch in which the share coordinator took its end."""
+    backoffs: dict[int, tuple[int, float]] = field(default_factory=dict)
+    """By the number of a failed delivery: the leader epoch that stored the failure, and the end of the backoff."""
+    earliest_ms: float = math.inf
+    """The lowest time that a leader's clock showed at a delivery."""
 
 
 class QueueHistory:
@@ -73,6 +78,21 @@ class QueueHistory:
             fate.locks[leader_epoch] = lock = Lock(worker, leader_epoch, now_s, now_s + self._lock_s)
             held.append(lock)
             self._check_fencing(partition, offset)
+
+    def failure_stored(
+        self, leader_epoch: int, partition: int, offsets: Iterable[int], delivery_count: int, due_s: float
+    ) -> None:
+        for offset in offsets:
+            self.fates[partition, offset].backoffs[delivery_count] = leader_epoch, due_s
+
+    def check_backoff(
+        self, leader_epoch: int, partition: int, offsets: Iterable[int], delivery_count: int, now_s: float
+    ) -> None:
+        """A stored failure binds its leader and all later ones."""
+        for offset in offsets:
+            epoch, due_s = self.fates[partition, offset].backoffs.get(delivery_count - 1, (0, 0.0))
+            if leader_epoch >= epoch and now_s < due_s:
+                self._violation(f"early: offset {offset} of {partition} has {due_s - now_s:.3f} s of its backoff left")
 
     def end_stored(self, leader_epoch: int, partition: int, offsets: Iterable[int]) -> None:
         """The share coordinator has told a leader that these records are finished, or on their way to be set aside."""

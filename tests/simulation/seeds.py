@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import FOCUSED, QUEUES, draw_plan
+from tests.simulation.plan import FOCUSED, QUEUES, SCHEDULED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
-SHORT: Final = (4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3])
+SHORT: Final = (4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1])
 """In `make test`. They were chosen to draw every fault and every size of a cluster."""
-FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30])
+FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30])
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -70,6 +70,8 @@ CAUGHT_BY: Final = {
     "deletions-go-at-once": 1,
     "owners-not-awaited": 5,
     "old-members-commit": 14,
+    "backoff-forgotten": 1,
+    "delay-halved": 1,
     "locks-end-together": 1,
     "holes-count-as-done": 2,
     "dead-letters-dropped": 1,

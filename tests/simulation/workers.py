@@ -56,11 +56,12 @@ _WEIGHTS: Final = (85, 12, 3)
 Verdicts = list[tuple[int, Verdict]]
 
 
-def settings_request(rng: random.Random) -> AlterConfigs:
+def settings_request(rng: random.Random, more: dict[str, str]) -> AlterConfigs:
     settings = {
         "share.auto.offset.reset": "earliest",
         "share.partition.max.record.locks": rng.choice(("200", "2000")),
         "errors.deadletterqueue.topic.name": DEAD_LETTERS,
+        **more,
     }
     configs = [AlterConfigs.AlterableConfig(name=name, value=value) for name, value in settings.items()]
     resource = AlterConfigs.AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name=QUEUE, configs=configs)

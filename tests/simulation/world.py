@@ -388,7 +388,7 @@ class World:
             await admin.pause(0.5)
         # A leader that did not know the group's settings yet would begin at the end of the log.
         while plan.workers and not all(self.queue_check.knows_settings(machine) for machine in self.brokers):
-            await admin.ask_any(settings_request(self.rng), IncrementalAlterConfigsResponse)
+            await admin.ask_any(settings_request(self.rng, plan.queue_settings), IncrementalAlterConfigsResponse)
             await admin.pause(0.5)
 
     def _own_configs(self, topic: str) -> dict[str, str]:
@@ -416,7 +416,8 @@ class World:
         # In odd seeds they have several batches under way.
         producer, recreator = (PipeliningProducer, PipeliningRecreator) if self.seed % 2 else (Producer, Recreator)
         for number in range(plan.producers):
-            self.producers.append(self.client(f"producer{number}", producer, think_s=plan.think_s, **common))
+            options = {"think_s": plan.think_s, "uses_clock": bool(plan.queue_settings), **common}
+            self.producers.append(self.client(f"producer{number}", producer, **options))
         for number in range(plan.consumers):
             self.consumers.append(self.client(f"consumer{number}", Consumer, **common))
         for number in range(plan.committers):

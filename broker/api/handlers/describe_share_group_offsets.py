@@ -13,7 +13,15 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
-from broker.coordinator.share_state.values import NO_COUNT, NO_START_OFFSET, SharePartitionKey, StateResult, refusal
+from broker.coordinator.groups.share.end_offsets import EARLIEST
+from broker.coordinator.share_state.values import (
+    NO_COUNT,
+    NO_START_OFFSET,
+    SharePartitionKey,
+    StateResult,
+    complete_count_from,
+    refusal,
+)
 from broker.environment.time_slicing import slices
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
@@ -85,18 +93,16 @@ async def _topics(
     }
     summaries = await context.node.groups.share.summaries(keys.values())
     states = {partition: summaries[key] for partition, key in keys.items()}
-    ends = await context.node.end_offsets.of(partition for partition, state in states.items() if _has_lag(state))
+    lags = await _lags({each: keys[each] for each in states if _has_lag(states[each])}, states, context)
 
     def describe(partition: TopicPartition) -> Partition:
         is_refused = partition.topic in refused
         state = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED) if is_refused else states.get(partition, StateResult())
-        end_offset = ends.get(partition)
-        lag = NO_LAG if end_offset is None else max(0, end_offset - state.start_offset - state.delivery_complete_count)
         return Partition(
             partition_index=partition.partition,
             start_offset=NO_START_OFFSET if state.error else state.start_offset,
             leader_epoch=state.leader_epoch,
-            lag=lag,
+            lag=lags.get(partition, NO_LAG),
             error_code=state.error,
             error_message=state.message,
         )
@@ -109,6 +115,22 @@ async def _topics(
         )
         for name, indexes in topics.items()
     ]
+
+
+async def _lags(
+    keys: Mapping[TopicPartition, SharePartitionKey],
+    states: Mapping[TopicPartition, StateResult],
+    context: RequestContext,
+) -> dict[TopicPartition, int]:
+    """Records that retention or DeleteRecords has removed do not count. Kafka counts them until the next write."""
+    offsets = context.node.end_offsets
+    ends = await offsets.of(keys)
+    done = {each: states[each].start_offset + states[each].delivery_complete_count for each in ends}
+    starts = await offsets.of([each for each in ends if ends[each] > done[each]], EARLIEST)
+    passed = [each for each in starts if starts[each] > states[each].start_offset]
+    stored = await context.node.groups.share.read_batches({keys[each]: states[each] for each in passed})
+    done |= {each: starts[each] + complete_count_from(stored[keys[each]].batches, starts[each]) for each in passed}
+    return {each: max(0, ends[each] - done[each]) for each in ends}
 
 
 def _has_lag(state: StateResult) -> bool:

@@ -73,7 +73,8 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
     if context.charges is not None:
         max_bytes = int(min(max_bytes, max(context.charges.fetch_max_bytes, 1)))
     limits = FetchLimits(request.max_records, max_bytes, min(request.min_bytes, max_bytes), request.max_wait_ms)
-    params = AcquireParams(session.member_id, max(request.batch_size, 1), request.share_acquire_mode == RECORD_LIMIT)
+    is_strict = request.share_acquire_mode == RECORD_LIMIT
+    params = AcquireParams(session.member_id, max(request.batch_size, 1), is_strict, request.max_records)
     is_refused = None
     if node.authorizer is not None:
         is_refused = cache(lambda topic: not context.allows(Operation.READ, ResourceType.TOPIC, topic))

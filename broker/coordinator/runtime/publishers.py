@@ -32,6 +32,8 @@ class Startable(Protocol):
 class TopicAwareCoordinator(Coordinator, Startable, Protocol):
     def on_topics_created(self, metadata_offset: int) -> None: ...
 
+    def on_partitions_added(self) -> None: ...
+
     def on_topics_deleted(self, topics: Sequence[tuple[str, Uuid]]) -> None: ...
 
 
@@ -93,7 +95,7 @@ class StartupPublisher:
 
 
 class GroupTopicsPublisher(StartupPublisher):
-    """Starts the group coordinator, and tells it of new and deleted topics."""
+    """Starts the group coordinator, and tells it of new, extended and deleted topics."""
 
     def __init__(self, groups: TopicAwareCoordinator, partitions_configured: Callable[[], int]) -> None:
         super().__init__(GROUP_METADATA_TOPIC, groups, partitions_configured)
@@ -106,6 +108,9 @@ class GroupTopicsPublisher(StartupPublisher):
             return
         if any(not topic.image.partitions for topic in topics.changed.values()):
             self._groups.on_topics_created(image.offset)
+        grown = (topic.image for topic in topics.changed.values() if topic.image.partitions)
+        if any(len(image.topics.by_id[before.id].partitions) > len(before.partitions) for before in grown):
+            self._groups.on_partitions_added()
         if topics.deleted_topic_ids:
             deleted = [(topics.image.by_id[topic_id].name, topic_id) for topic_id in topics.deleted_topic_ids]
             self._groups.on_topics_deleted(deleted)

@@ -4,7 +4,7 @@ PersisterStateBatch, PartitionData, Persister."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from protocol.coordinator.partitioning import partition_for
@@ -60,6 +60,16 @@ class StateResult(NamedTuple):
     leader_epoch: int = 0
     delivery_complete_count: int = NO_COUNT
     """How many records behind the start offset need no further delivery."""
+
+
+_DONE_STATES: Final = (2, 4)
+"""ACKNOWLEDGED and ARCHIVED."""
+
+
+def complete_count_from(batches: Iterable[StateBatch], offset: int) -> int:
+    """Returns how many records from an offset on need no further delivery. The batches must be disjoint."""
+    done = (each for each in batches if each.delivery_state in _DONE_STATES and each.last_offset >= offset)
+    return sum(each.last_offset + 1 - max(each.first_offset, offset) for each in done)
 
 
 def refusal(error: ErrorCode, message: str | None = None) -> StateResult:

@@ -37,7 +37,12 @@ _OFFSET_LABELS: Final = ("consumergroup", "topic")
 
 
 async def group_samples(
-    node: Node, samples: Samples, slices: Slices, earlier: ScrapeHistory, end_offsets: EndOffsets
+    node: Node,
+    samples: Samples,
+    slices: Slices,
+    earlier: ScrapeHistory,
+    end_offsets: EndOffsets,
+    start_offsets: EndOffsets,
 ) -> None:
     coordinator = node.broker.groups
     shards = coordinator.active_shards()
@@ -62,7 +67,7 @@ async def group_samples(
     _counter_samples(coordinator.counters, samples, earlier)
     _share_coordinator_samples(node.broker.share_coordinator, samples, earlier)
     ends = await _ends_elsewhere(node, slices, shards, end_offsets)
-    await share_samples(node, samples, slices, ends)
+    await share_samples(node, samples, slices, ends, start_offsets)
     columns = samples.columns(["kafka_consumergroup_current_offset"]), samples.columns(["kafka_consumergroup_lag"])
     for shard in shards:
         for group_id, topics in list(shard.store.committed.by_group.items()):

@@ -55,7 +55,9 @@ def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapp
 class EndOffsets:
     """The high watermarks of remote partitions, cached between scrapes."""
 
-    def __init__(self, replicas: ReplicaManager, clock: Clock) -> None:
+    def __init__(self, replicas: ReplicaManager, clock: Clock, timestamp: int = LATEST) -> None:
+        """With the timestamp EARLIEST, it has the log start offsets instead."""
+        self._timestamp = timestamp
         self._replicas = replicas
         self._clock = clock
         self._leaders: dict[int, _Leader] = {}
@@ -76,7 +78,8 @@ class EndOffsets:
                     continue
                 replica = self._replicas.find(name, index) if own_id in partition.isr else None
                 if replica is not None:
-                    ends[name][index] = replica.log.high_watermark
+                    log = replica.log
+                    ends[name][index] = log.high_watermark if self._timestamp == LATEST else log.log_start_offset
                 elif partition.leader >= 0:
                     led[partition.leader][name].add(index)
         if led or self._leaders:
@@ -96,7 +99,7 @@ class EndOffsets:
         for leader_id, endpoint in endpoints.items():
             if leader_id not in self._leaders and endpoint is not None:
                 link = self._replicas.fetchers.connect(endpoint, client_id)
-                self._leaders[leader_id] = _Leader(endpoint, link, self._clock)
+                self._leaders[leader_id] = _Leader(endpoint, link, self._clock, self._timestamp)
         await asyncio.gather(*(leader.ask(led[leader_id]) for leader_id, leader in self._leaders.items()))
 
     def close(self) -> None:
@@ -108,7 +111,8 @@ class EndOffsets:
 class _Leader:
     """Another broker, with its last results."""
 
-    def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock) -> None:
+    def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock, timestamp: int) -> None:
+        self._timestamp = timestamp
         self.endpoint = endpoint
         self.link = link
         self.ends: Ends = {}
@@ -150,7 +154,7 @@ class _Leader:
             for name, index in some:
                 if name not in topics:
                     topics[name] = ListOffsetsRequest.ListOffsetsTopic(name=name, partitions=[])
-                requested = ListOffsetsRequest.ListOffsetsPartition(partition_index=index, timestamp=LATEST)
+                requested = ListOffsetsRequest.ListOffsetsPartition(partition_index=index, timestamp=self._timestamp)
                 topics[name].partitions.append(requested)
             yield ListOffsetsRequest(replica_id=CONSUMER_ID, topics=list(topics.values()))
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from prometheus_client.process_collector import ProcessCollector
 
 from barnabas import KAFKA_VERSION, __version__
+from broker.api.handlers.list_offsets import EARLIEST
 from broker.environment.environment import Environment, disk_bytes, thread_cpu_s
 from broker.web.http import HttpServer
 from broker.web.metrics.aliases import USUAL, metric_aliases
@@ -45,10 +46,12 @@ class NodeSamples:
         self._disk_space = DiskSpace(node.directories, environment.executor)
         self._earlier = ScrapeHistory()
         self._end_offsets = EndOffsets(node.broker.replicas, environment.clock) if node.is_broker else None
+        self._start_offsets = EndOffsets(node.broker.replicas, environment.clock, EARLIEST) if node.is_broker else None
 
     def close(self) -> None:
-        if self._end_offsets is not None:
-            self._end_offsets.close()
+        for offsets in (self._end_offsets, self._start_offsets):
+            if offsets is not None:
+                offsets.close()
 
     async def page(self) -> tuple[list[bytes], float]:
         """Returns the page in blocks, and the event loop time spent on it."""
@@ -85,8 +88,8 @@ class NodeSamples:
             await topic_samples(node, samples, slices)
             await replica_samples(node, samples, slices, self._clock.wall_ms())
         await cluster_samples(samples, slices, node.quorum.cache.image, is_broker=node.is_broker)
-        if self._end_offsets is not None:
-            await group_samples(node, samples, slices, earlier, self._end_offsets)
+        if self._end_offsets is not None and self._start_offsets is not None:
+            await group_samples(node, samples, slices, earlier, self._end_offsets, self._start_offsets)
             await transaction_samples(node, samples, slices)
         samples.add("barnabas_metrics_dropped_samples", samples.dropped)
 

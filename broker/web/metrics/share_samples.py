@@ -5,10 +5,12 @@ The lag comes from the coordinator, because a leader forgets a group once its la
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from broker.web.metrics.end_offsets import Ends, end_of
+from broker.coordinator.share_state.values import complete_count_from
+from broker.web.metrics.end_offsets import EndOffsets, Ends, end_of
 from broker.web.metrics.page import Samples, Slices
 
 if TYPE_CHECKING:
@@ -28,7 +30,7 @@ def stored_states(node: Node) -> Iterator[tuple[str, str, int, StoredState]]:
                 yield key.group_id, topic.name, key.partition, state
 
 
-async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends) -> None:
+async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: EndOffsets) -> None:
     sharing = node.broker.sharing
     counters = sharing.counters
     for number, name in _ACKNOWLEDGEMENTS.items():
@@ -39,15 +41,31 @@ async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends
     samples.add("barnabas_share_lock_timeouts_total", counters.lock_timeouts)
     samples.add("barnabas_share_over_delivery_limit_total", counters.over_delivery_limit)
     samples.add("barnabas_share_dead_letters_total", counters.dead_letters)
+    samples.add("barnabas_share_dead_letters_without_value_total", counters.dead_letters_without_value)
     samples.add("barnabas_share_dead_letters_failed_total", counters.dead_letters_failed)
     for view in sharing.views():
         labels = view.group_id, view.topic, str(view.partition)
         count = view.end_offset - view.start_offset
         samples.add("kafka_server_sharepartitionmetrics_inflightmessagecount", count, *labels)
         await slices.pause()
+    await _lag_samples(node, samples, slices, ends, start_offsets)
+
+
+async def _lag_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: EndOffsets) -> None:
+    """Records that retention or DeleteRecords has removed do not count."""
+    replicas = node.broker.replicas
+    remote: defaultdict[str, set[int]] = defaultdict(set)
+    for _, topic, partition, _ in stored_states(node):
+        if partition in ends.get(topic, ()):
+            remote[topic].add(partition)
+        await slices.pause()
+    starts = await start_offsets.of(remote, node.quorum.cache.image, slices)
     for group_id, topic, partition, state in stored_states(node):
-        end = end_of(node.broker.replicas, topic, partition, ends.get(topic, {}))
+        end, replica = end_of(replicas, topic, partition, ends.get(topic, {})), replicas.find(topic, partition)
         if end is not None:
-            lag = max(0, end - state.start_offset - max(0, state.delivery_complete_count))
-            samples.add("barnabas_share_group_lag", lag, group_id, topic, str(partition))
+            start = starts.get(topic, {}).get(partition, 0 if replica is None else replica.log.log_start_offset)
+            done = state.start_offset + max(0, state.delivery_complete_count)
+            if start > state.start_offset:
+                done = start + complete_count_from(state.combined_batches(), start)
+            samples.add("barnabas_share_group_lag", max(0, end - done), group_id, topic, str(partition))
         await slices.pause()

@@ -428,6 +428,8 @@ barnabas_share_over_delivery_limit_total | counter | | Barnabas
     Records archived because they reached the delivery limit of their share group.
 barnabas_share_dead_letters_total | counter | | Barnabas
     Records written to dead letter topics.
+barnabas_share_dead_letters_without_value_total | counter | | Barnabas
+    Dead letters that lack the value that their group copies, because it was too large, deleted or unreadable.
 barnabas_share_dead_letters_failed_total | counter | | Barnabas
     Records archived although their dead letter topic did not take them.
 

@@ -214,7 +214,7 @@ def test_a_groups_entries() -> None:
     entries = layers("group.consumer.session.timeout.ms=50000").describe_group(
         {"consumer.heartbeat.interval.ms": "6000"}
     )
-    assert len(entries) == 21
+    assert len([entry for entry in entries if entry.key.name not in OWN_KEYS]) == 21
     session = described(entries, "consumer.session.timeout.ms")
     assert (session.value, session.source) == ("50000", ConfigSource.STATIC_BROKER)
     heartbeat = described(entries, "consumer.heartbeat.interval.ms")

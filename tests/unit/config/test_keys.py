@@ -27,7 +27,7 @@ def test_has_every_key_of_kafka() -> None:
     shown = [key for key in BROKER_KEYS.values() if not key.internal and key.name not in OWN_KEYS]
     assert len(shown) == 350
     assert len([key for key in TOPIC_KEYS.values() if not key.internal]) == 37
-    assert len([key for key in GROUP_KEYS.values() if not key.internal]) == 21
+    assert len([key for key in GROUP_KEYS.values() if not key.internal and key.name not in OWN_KEYS]) == 21
     assert len(CLIENT_METRICS_KEYS) == 3
 
 

@@ -1,4 +1,4 @@
-"""Asks the leaders of partitions for their high watermarks, from which the lag of a share group follows.
+"""Asks the leaders of partitions for the start and the end of their logs, from which the lag of a share group follows.
 
 Counterpart: NetworkPartitionMetadataClient.
 """
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 TIMEOUT_S: Final = 5.0
 LATEST: Final = -1
+EARLIEST: Final = -2
 CONSUMER_ID: Final = -1
 
 
@@ -42,11 +43,11 @@ class EndOffsets:
         self._connect = connect
         self._connections: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
 
-    async def of(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+    async def of(self, partitions: Iterable[TopicPartition], timestamp: int = LATEST) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
         by_leader = group_by(partitions, self._leader_of)
-        found = self._here(by_leader.pop(self._node_id, ()))
-        for some in await asyncio.gather(*(self._ask(leader, each) for leader, each in by_leader.items())):
+        found = self._here(by_leader.pop(self._node_id, ()), timestamp)
+        for some in await asyncio.gather(*(self._ask(leader, each, timestamp) for leader, each in by_leader.items())):
             found |= some
         return found
 
@@ -58,16 +59,17 @@ class EndOffsets:
             else topic.partitions[partition.partition].leader
         )
 
-    def _here(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+    def _here(self, partitions: Iterable[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
         found = {}
         for partition in partitions:
             try:
-                found[partition] = self._replicas.replica(*partition).log.high_watermark
+                log = self._replicas.replica(*partition).log
             except ApiError:
                 continue
+            found[partition] = log.high_watermark if timestamp == LATEST else log.log_start_offset
         return found
 
-    async def _ask(self, leader: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
+    async def _ask(self, leader: int, partitions: list[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
         # a single node never needs it
         from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 
@@ -78,7 +80,8 @@ class EndOffsets:
             ListOffsetsRequest.ListOffsetsTopic(
                 name=name,
                 partitions=[
-                    ListOffsetsRequest.ListOffsetsPartition(partition_index=each, timestamp=LATEST) for each in indexes
+                    ListOffsetsRequest.ListOffsetsPartition(partition_index=each, timestamp=timestamp)
+                    for each in indexes
                 ],
             )
             for name, indexes in by_topic(partitions).items()

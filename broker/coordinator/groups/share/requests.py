@@ -23,7 +23,7 @@ from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbea
 from broker.coordinator.groups.share.state_changes import Calls
 from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.runtime.shard import CoordinatorResult
-from broker.coordinator.share_state.values import ReadSummary, SharePartitionKey, StateResult
+from broker.coordinator.share_state.values import Read, ReadSummary, SharePartitionKey, StateResult
 from broker.environment.time_slicing import portions
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -62,9 +62,8 @@ class ShareRequests:
             return heartbeat(shard.share, client, request, now_ms)
 
         def respond(result: HeartbeatResult) -> ShareGroupHeartbeatResponse:
-            if result.needs_state and group_id not in self._initializing:
-                task = self._initializing[group_id] = asyncio.get_running_loop().create_task(self._initialize(group_id))
-                task.add_done_callback(lambda _: self._initializing.pop(group_id))
+            if result.needs_state:
+                self.start_initializing(group_id)
             return result.response
 
         result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _error_response)
@@ -79,6 +78,11 @@ class ShareRequests:
         )
 
     # ---- the state of partitions
+
+    def start_initializing(self, group_id: str) -> None:
+        if group_id not in self._initializing:
+            task = self._initializing[group_id] = asyncio.get_running_loop().create_task(self._initialize(group_id))
+            task.add_done_callback(lambda _: self._initializing.pop(group_id))
 
     async def _initialize(self, group_id: str) -> None:
         """Gives a state to the partitions that have none. After a failure the next heartbeat starts this again.
@@ -118,6 +122,10 @@ class ShareRequests:
 
     async def summaries(self, keys: Collection[SharePartitionKey]) -> Results:
         return await self._call(dict.fromkeys(keys, ReadSummary()))
+
+    async def read_batches(self, summaries: Results) -> Results:
+        """Reads whole states. A read with the stored leader epoch changes nothing."""
+        return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 
     async def alter_offsets(self, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Results:
         """Sets start offsets of an empty group, which forgets all deliveries there. It creates an unknown group."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, Final
 
 from broker.coordinator.groups.counters import GroupCounters
@@ -15,12 +15,13 @@ from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.description import DescribedGroup, describe_group
 from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.share_group import ShareGroup
-from broker.coordinator.runtime.shard import ShardTimers
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 
 RETRY_MS: Final = 500
+INITIALIZE_AGAIN_MS: Final = 5000
 
 
 class ShareSessions(MemberSessions[ShareGroup, ShareMember]):
@@ -55,6 +56,8 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         self.settings = settings
         self.counters = counters
         self.sessions = ShareSessions(self.groups, topics, settings, timers)
+        self.initialize: Callable[[str], None] = lambda group_id: None
+        """Starts to give the partitions of a group their states. The coordinator sets it."""
         self._timers = timers
         self._sweeps_count = 0
 
@@ -70,6 +73,25 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         yield from super().finish_loading(now_ms)
         self.drop_deleted_topics()
+        self.initialize_added_partitions()
+
+    def initialize_added_partitions(self, delay_ms: int = 0) -> None:
+        """Gives the new partitions of known topics their states, also in groups without members.
+
+        Kafka waits for a heartbeat. Until then their records are in no lag, so no autoscaler would start a worker."""
+
+        def check(now_ms: int) -> CoordinatorResult[None]:
+            by_id = self.topics.image.by_id
+            for group in self.groups.values():
+                known = group.tracked.initialized.items()
+                if any(each in by_id and len(indexes) < len(by_id[each].partitions) for each, indexes in known):
+                    if group.is_empty or delay_ms:  # A member's heartbeat usually does it first, as in Kafka.
+                        self.initialize(group.group_id)
+                    self.initialize_added_partitions(INITIALIZE_AGAIN_MS)
+            return NOTHING
+
+        if self.groups:
+            self._timers.schedule(("share-added-partitions",), delay_ms, check)
 
     # ---- deleted topics
 

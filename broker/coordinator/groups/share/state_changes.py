@@ -33,8 +33,8 @@ def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[
     """Returns a call for each partition that may lack its state. After a load these are all partitions."""
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized
-    subscribed = {topic_id: frozenset(image.by_id[topic_id].partitions) for topic_id in groups.topics.ids(group.topics)}
-    missing = without(subscribed, initialized)
+    topic_ids = groups.topics.ids(group.topics).union(initialized)
+    missing = without({topic_id: frozenset(image.by_id[topic_id].partitions) for topic_id in topic_ids}, initialized)
     calls = dict.fromkeys(
         keys_of(group_id, {} if group.is_verified else initialized), Initialize(group.epoch, NO_START_OFFSET)
     )

@@ -9,9 +9,14 @@ from unittest.mock import Mock
 import pytest
 
 from broker.coordinator.share_state.values import StateBatch
+from broker.sharing import original_records
+from broker.sharing.dead_letters import TOO_LARGE
 from broker.sharing.in_flight import ACCEPT, REJECT, RELEASE
+from broker.sharing.original_records import GONE
+from config.dead_letters import VALUE_MISSING
 from config.definition import ConfigError
 from protocol.records.batch import iter_batches
+from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from tests.support.waiting import until
 from tests.unit.broker.mini_cluster import MiniCluster
@@ -73,6 +78,53 @@ async def test_copies_fit_the_topic(node: MiniNode, client: WireClient) -> None:
         await member.acknowledge((0, 3, REJECT))
         await finished(node, 4)
     assert [each.value for each in letters(node)] == [*values[:2], None, b"d"]
+    assert [dict(each.headers).get(VALUE_MISSING) for each in letters(node)] == [None, None, TOO_LARGE.encode(), None]
+    assert node.services.sharing.counters.dead_letters_without_value == 1
+
+
+async def test_a_letter_says_that_its_record_is_gone(node: MiniNode, client: WireClient) -> None:
+    await node.publish(COPIED)
+    await produce(client, "t", batch(b"a"))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        node.replicas.replica("t", 0).delete_records(1)
+        await member.acknowledge((0, 0, REJECT))
+        await finished(node, 1)
+    assert [(each.value, each.headers[-1]) for each in letters(node)] == [(None, (VALUE_MISSING, GONE.encode()))]
+    assert node.services.sharing.counters.dead_letters_without_value == 1
+
+
+async def test_a_letter_that_is_refused_costs_no_other(
+    node: MiniNode, client: WireClient, caplog: pytest.LogCaptureFixture
+) -> None:
+    await node.publish(COPIED)
+    await node.create_topic("dlq.t", configs=ENABLED | {"cleanup.policy": "compact"})
+    keys = [None if offset in (2, 120) else b"%d" % offset for offset in range(250)]
+    await produce(
+        client, "t", build_batch([Record(at, node.clock.wall_ms(), key, b"v") for at, key in enumerate(keys)])
+    )
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        await member.acknowledge((0, 249, REJECT))
+        await finished(node, 250)
+    assert [each.key for each in letters(node)] == [key for key in keys if key]
+    assert node.services.sharing.counters.dead_letters_failed == 2 and "1 from offset 2 on" in caplog.text
+
+
+async def test_a_batch_is_decoded_once_for_all_its_letters(
+    node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(original_records, "_decode_batch", decode := Mock(wraps=original_records._decode_batch))
+    await node.publish(COPIED)
+    for name in (b"a", b"b"):
+        await produce(client, "t", batch(*[name] * 5))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        for count, offset in enumerate([4, 9, 3, 8, 2, 7, 1, 6, 0, 5], 1):
+            await member.acknowledge((offset, offset, REJECT))
+            await until(lambda count=count: node.services.sharing.counters.dead_letters == count)
+    assert [each.value for each in letters(node)] == [b"a", b"b"] * 5
+    assert decode.call_count == 2
 
 
 @pytest.mark.parametrize(("name", "configs", "cause"), [("dlq.t", {}, "group.enable"), ("other", ENABLED, "prefix")])

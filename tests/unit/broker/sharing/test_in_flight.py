@@ -44,7 +44,9 @@ class Queue:
         if not found:
             return []
         params, aborted = AcquireParams(member, size, strict), [each for each in found if each in self.aborted]
-        taken = acquisition.acquire(self.runs, params, asked, found, aborted, self.settings, self.now_s, 0)
+        taken = acquisition.acquire(
+            self.runs, params, asked, found, aborted, self.settings, self.now_s, int(self.now_s * 1000)
+        )
         return [(run.first_offset, run.last_offset, run.delivery_count) for run in taken]
 
     def begin(self, member: str, *batches: ShareFetchRequest.AcknowledgementBatch) -> StateChange:
@@ -55,10 +57,15 @@ class Queue:
 
     def wait(self, seconds: float) -> list[StateBatch]:
         self.now_s += seconds
+        self.runs.resume(self.now_s)
         return self.commit(self.records.expire(self.settings, self.now_s))
 
     def commit(self, change: StateChange) -> list[StateBatch]:
         self.records.commit(change)
+        if self.settings.backoff_ms:
+            self.records.back_off(change.runs, self.settings, self.now_s, lambda: 0.0)
+        if self.settings.postpones_records:
+            self.records.merge_finished(change)
         return change.state_batches()
 
 
@@ -173,6 +180,56 @@ def test_records_that_keep_coming_back_go_out_in_smaller_portions(topic: str, st
     assert queue.runs.start_offset == (0 if topic else 1)
 
 
+def test_the_backoff_doubles_up_to_its_maximum() -> None:
+    queue = Queue(end=10, backoff_ms=1000, backoff_max_ms=3000)
+    queue.fetch("a", 1, strict=True)
+    queue.acknowledge("a", 0, 0, RELEASE)
+    queue.fetch("a", 9)
+    queue.acknowledge("a", 1, 9, ACCEPT)
+    for count, seconds in enumerate([1, 2, 3, 3], 2):
+        queue.wait(seconds - 0.25)
+        assert queue.fetch("a", 1) == []
+        queue.wait(0.25)
+        assert queue.fetch("a", 1) == [(0, 0, count)]
+        queue.acknowledge("a", 0, 0, RELEASE)
+    assert [queue.settings.backoff_s(count, 1.0) for count in (1, 2, 3, 32_767)] == [1.2, 2.4, 3, 3]
+
+
+def test_a_postponed_record_does_not_hold_up_the_others() -> None:
+    queue = Queue(end=5000, max_record_locks=100, backoff_ms=1000)
+    queue.fetch("a", 10)
+    queue.acknowledge("a", 0, 9, RELEASE, *[ACCEPT] * 9)
+    for first in range(10, 4990, 10):
+        assert queue.fetch("a", 10) == [(first, first + 9, 1)]
+        queue.acknowledge("a", first, first + 9, ACCEPT)
+    assert len(queue.runs.items) == 2
+    queue.wait(1)
+    assert queue.fetch("a", 500) == [(0, 0, 2)], "a response does not span the finished records"
+    assert queue.fetch("a", 500) == [(4990, 4999, 1)]
+
+
+def test_postponed_records_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(acquisition, "RUNS_MAX", 20)
+    queue = Queue(backoff_ms=1000)
+    while taken := queue.fetch("a", 10):
+        queue.acknowledge("a", *taken[0][:2], RELEASE)
+    assert (len(queue.runs.items), queue.runs.postponed_count) == (20, 200)
+    queue.runs.drop_below(195)
+    assert (len(queue.runs.postponed), queue.runs.postponed_count) == (1, 5)
+
+
+def test_a_young_batch_waits_and_older_ones_pass_it() -> None:
+    queue = Queue(end=30, delay_ms=5000)
+    queue.log = [each._replace(max_timestamp=ms) for each, ms in zip(queue.log, [0, 60_000, 1000], strict=True)]
+    assert queue.fetch("a", 500) == []
+    for seconds, taken in [(4.5, []), (0.5, [(0, 9, 1)]), (1, [(20, 29, 1)])]:
+        queue.wait(seconds)
+        assert queue.fetch("a", 500) == taken
+    queue.settings = queue.settings._replace(delay_ms=0)
+    queue.records.reschedule(queue.settings, queue.now_s)
+    assert queue.fetch("a", 500) == [(10, 19, 1)]
+
+
 def test_aborted_batches_and_gaps_are_never_handed_out() -> None:
     queue = Queue()
     queue.aborted = [queue.log[0], queue.log[2]]
@@ -224,9 +281,13 @@ def test_a_fetch_does_not_walk_all_runs_behind_a_slow_record(
     assert 0 < len(looked_at) < 300 < len(queue.runs.items) / 3
 
 
+@pytest.mark.parametrize("backoff_ms", [0, 5000])
 @pytest.mark.parametrize("seed", range(12))
-def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
-    draw, queue = random.Random(seed), Queue(end=300, max_record_locks=100, delivery_count_limit=2 + seed % 5)
+def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int, backoff_ms: int) -> None:
+    draw, queue = (
+        random.Random(seed),
+        Queue(end=300, max_record_locks=100, delivery_count_limit=2 + seed % 5, backoff_ms=backoff_ms),
+    )
     locks: dict[int, tuple[str, float]] = {}
     deliveries, ended = [0] * 300, set[int]()
     under_way: list[tuple[StateChange, dict[int, tuple[str, float]]]] = []
@@ -249,6 +310,7 @@ def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
             begun(queue.begin(member, *(acks(at, at, draw.choice([ACCEPT, RELEASE, RELEASE, REJECT])) for at in some)))
         elif step < 0.6:
             queue.now_s += draw.random() * 20
+            queue.runs.resume(queue.now_s)
             change = queue.records.expire(queue.settings, queue.now_s)
             assert sum(run.size for run in change.runs) == sum(end_s <= queue.now_s for _, end_s in locks.values())
             begun(change)
@@ -260,9 +322,11 @@ def test_each_record_ends_once_and_has_one_holder_at_a_time(seed: int) -> None:
             else:
                 ended.update(at for a, b, state, _ in queue.commit(change) if state for at in _offsets(a, b))
         runs = queue.runs
-        assert runs.available == [run for run in runs.items if run.state is AVAILABLE]
+        assert runs.available == [run for run in runs.items if run.state is AVAILABLE and run not in runs.postponed]
+        assert runs.postponed_count == sum(run.size for run in runs.postponed)
         assert ended.issuperset(range(runs.start_offset))
-        assert runs.counts[ACQUIRED] == len(locks) and sum(runs.counts) == runs.end_offset - runs.start_offset < 110
+        assert runs.counts[ACQUIRED] == len(locks) and sum(runs.counts) == runs.end_offset - runs.start_offset
+        assert backoff_ms or runs.end_offset - runs.start_offset < 110
         if runs.start_offset == 300:
             break
     assert len(ended) == 300

@@ -39,6 +39,9 @@ class Told:
     def on_topics_created(self, metadata_offset: int) -> None:
         self.created_offset = metadata_offset
 
+    def on_partitions_added(self) -> None:
+        self.heard.append("extended")
+
     def on_topics_deleted(self, topics: object) -> None:
         self.heard.append(("deleted", topics))
 
@@ -84,7 +87,7 @@ def test_startup_comes_first_with_the_count_that_is_there() -> None:
     assert told.publish() == ["replicas"]
     assert told.publish(*topic(TOPIC, TOPIC_ID, OWN)) == ["replicas", ("startup", 1), ("elected", 0, 7)]
     more = PartitionRecord(partition_id=1, topic_id=TOPIC_ID, replicas=[OTHER], isr=[OTHER], leader=OTHER)
-    assert told.publish(more) == ["replicas"], "which groups are where stays as it was"
+    assert told.publish(more) == ["replicas", "extended"], "which groups are where stays as it was"
     told = Told()
     assert told.publish(*topic(TOPIC, TOPIC_ID, OWN, OTHER, OWN)) == [
         ("resigned", 1, 7),  # This broker never led that partition, and the coordinator does not know it.

@@ -304,3 +304,18 @@ async def test_drawn_histories(seed: int) -> None:
             for topic_id, indexes in group.covered.items():
                 assert all((GROUP, topic_id, each) in bench.share_state.shard.states for each in indexes)
     await run_tasks()
+
+
+@pytest.mark.parametrize("is_announced", [True, False])
+async def test_a_group_without_members_follows_added_partitions(is_announced: bool) -> None:
+    bench = await started()
+    (await Worker(bench).settle("t")).leave()
+    bench.create_topic("t", 4)
+    if is_announced:
+        bench.coordinator.on_partitions_added()
+    else:
+        await bench.fail_over()
+    bench.time.pass_ms(1)
+    await run_tasks()
+    assert start_offsets(bench)["t", 3] == 0
+    assert len(group_of(bench).tracked.initialized[key_of(bench, 3).topic_id]) == 4

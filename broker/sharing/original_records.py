@@ -1,0 +1,101 @@
+"""Reads the records that dead letters copy. Counterpart: ShareGroupDLQRecordFetcher.
+
+Workers reject the records of a batch one by one. The batches that were read last stay decoded for a while, because a
+batch of n records would otherwise be decoded n times.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from broker.sharing.share_partition import SharePartition
+from protocol.errors import ApiError, DecodeError, ErrorCode
+from protocol.ids import Uuid
+from protocol.records.batch import iter_batches
+from protocol.records.record import Record
+from storage.log import Log
+
+GONE: Final = "The record is no longer in the log."
+UNREADABLE: Final = "The record's batch cannot be decoded."
+READ_BYTES: Final = 1 << 20
+CACHE_BYTES: Final = 32 << 20
+"""The newest batch stays even if it is larger."""
+CACHE_BATCHES: Final = 64
+CACHE_IDLE_S: Final = 60.0
+_RECORD_OVERHEAD_BYTES: Final = 250
+
+
+class _DecodedBatch(NamedTuple):
+    offsets: range
+    records: dict[int, Record]
+    size: int = 0
+    problem: str = GONE
+    """Why the other offsets have no record."""
+
+
+class OriginalRecords:
+    def __init__(self) -> None:
+        self._cache: list[tuple[tuple[Uuid, int, int], _DecodedBatch]] = []
+        """By topic id, partition and leader epoch. The most recently used batch is the last."""
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def read(self, source: SharePartition, offsets: Sequence[int]) -> list[Record | str]:
+        """Returns the records at the first offsets, up to about READ_BYTES. A text says why one is missing."""
+        found: list[Record | str] = []
+        batch, size = _DecodedBatch(range(0), {}), 0
+        for offset in offsets:
+            if offset not in batch.offsets:
+                batch = await self._batch_at(source, offset)
+            record = batch.records.get(offset)
+            found.append(batch.problem if record is None else record)
+            size += 0 if record is None else _size_of(record)
+            if size >= READ_BYTES:
+                break
+        return found
+
+    async def _batch_at(self, source: SharePartition, offset: int) -> _DecodedBatch:
+        replica = source.replica
+        key = source.key.topic_id, source.key.partition, replica.state.leader_epoch
+        index = next((at for at, each in enumerate(self._cache) if each[0] == key and offset in each[1].offsets), None)
+        if index is None:
+            limit = replica.settings.rules.max_decompressed_bytes
+            batch: _DecodedBatch = await source.read_in_thread(partial(_decode_batch, replica.log, offset, limit))
+        else:
+            batch = self._cache.pop(index)[1]
+        self._cache = [*self._cache[1 - CACHE_BATCHES :], (key, batch)]
+        size = sum(each.size for _, each in self._cache)
+        while size > CACHE_BYTES and len(self._cache) > 1:
+            size -= self._cache.pop(0)[1].size
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = asyncio.get_running_loop().call_later(CACHE_IDLE_S, self.clear)
+        return batch
+
+    def clear(self) -> None:
+        self._cache = []
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+
+def _decode_batch(log: Log, offset: int, max_decompressed_bytes: int) -> _DecodedBatch:
+    offsets = range(offset, offset + 1)
+    try:
+        for batch in iter_batches(log.read(offset, 1, max_offset=log.log_end_offset).read()):
+            offsets = range(min(offset, batch.base_offset), batch.next_offset)
+            if not batch.is_control:
+                records = {record.offset: record for record in batch.records(max_decompressed_bytes)}
+                size = sum(map(_size_of, records.values())) + _RECORD_OVERHEAD_BYTES * len(records)
+                return _DecodedBatch(offsets, records, size)
+    except (ApiError, DecodeError) as error:
+        if not (isinstance(error, ApiError) and error.code == ErrorCode.OFFSET_OUT_OF_RANGE):
+            return _DecodedBatch(offsets, {}, problem=UNREADABLE)
+    return _DecodedBatch(offsets, {})
+
+
+def _size_of(record: Record) -> int:
+    size = len(record.key or b"") + len(record.value or b"")
+    return size + sum(len(name) + len(value or b"") for name, value in record.headers) if record.headers else size
