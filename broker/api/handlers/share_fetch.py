@@ -1,8 +1,8 @@
 """ShareFetch (API key 78), versions 1-2: a member of a share group acknowledges records, and acquires the next ones.
 
-Both happen side by side, and the answer waits for both. A request that renews locks or closes its session fetches
-nothing. A member that is over its quota gets its records and pauses afterwards, because they are locked for it.
-Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
+Both run concurrently, and the response waits for both. A request that renews locks or closes its session fetches
+nothing. A member that is over its quota still gets its records, which are already locked for it, and is throttled
+afterwards. Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def _check(request: ShareFetchRequest) -> None:
 
 
 def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
-    """Members ask again at once after this refusal, so it takes as long as an empty fetch."""
+    """Members retry immediately after this error, so it is delayed like an empty fetch."""
     response: Deferred[ShareFetchResponse] = Deferred()
     refusal = ShareFetchResponse(error_code=ErrorCode.SHARE_SESSION_LIMIT_REACHED)
     timer = asyncio.get_running_loop().call_later(max(max_wait_ms, 0) / 1000, response.give, refusal)
@@ -82,7 +82,7 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
 
 
 def _when_both(acknowledged: Acknowledgements, fetch: ShareFetch | None) -> Deferred[None]:
-    """One of the two must be under way. A client that goes away ends the fetch, but not the acknowledgements."""
+    """At least one of the two must be pending. A disconnect cancels the fetch, but not the acknowledgements."""
     both: Deferred[None] = Deferred()
 
     def one_done(_: object) -> None:
@@ -114,8 +114,8 @@ def _response(
 
 
 def _changed_partitions(session: ShareSession, fetch: ShareFetch) -> PartitionResponses:
-    """Returns the partitions with records or errors, and those that are new to the session or well again."""
-    fetch.result()  # Raises what went wrong while it waited.
+    """Returns the partitions that have records or errors, are new to the session, or have recovered from an error."""
+    fetch.result()  # Raises any error from the wait.
     responses, entries = fetch.responses, session.partitions
     for partition in fetch.partitions:
         partition_id = partition.key.topic_id, partition.key.partition
