@@ -59,6 +59,10 @@ class RaftCheck(Check):
         ):
             yield
 
+    def forget(self, node_id: int) -> None:
+        """The node, which is no voter, has lost its disk."""
+        self._told.pop(node_id, None)
+
     def _on_told(self, node_id: int, message: Message) -> None:
         for topic in getattr(message, "topics", getattr(message, "responses", [])):
             for partition in topic.partitions:

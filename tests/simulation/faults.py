@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from broker.metadata.image import MetadataImage
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -20,9 +21,10 @@ from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest as AlterConfigs
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
+from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from tests.simulation.clients import TOPIC, Client
 from tests.simulation.machine import Machine
-from tests.simulation.plan import LAST_REPLICA_FAULTS, Plan
+from tests.simulation.plan import ELECTION_FAULTS, LAST_REPLICA_FAULTS, Plan
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -40,12 +42,13 @@ WITH_WORKERS: Final = ("depose_unheard",) * 4
 HELP: Final = {
     "faults": ("kill", "isolate", "last_loses_power"),
     "last_loses_power": ("last_loses_power",),
-    "leader changes": ("kill_leader", "isolate_leader", "depose"),
+    "leader changes": ("kill_leader", "isolate_leader", "depose", "move_back"),
     "coordinator changes": ("kill_coordinator", "isolate_coordinator"),
 }
 """What brings about that of which there is not enough."""
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
+    *ELECTION_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -60,6 +63,8 @@ class Faults:
         self._restart_at: dict[int, float] = {}
         self._is_over = False
         self._power_goes_at = 0.0
+        self._with_new_disk: Machine | None = None
+        """A broker that has not registered its new disk yet."""
         self._kinds = world.plan.kinds or _kinds(world.plan)
 
     async def run(self) -> None:
@@ -100,6 +105,8 @@ class Faults:
 
     def _supervise(self) -> None:
         loop = self._world.loop
+        if self._with_new_disk is not None and self._with_new_disk.is_started:
+            self._with_new_disk = None
         for machine in self._world.machines:
             if machine.is_alive:
                 if self._restart_at.get(machine.id, 0.0) <= loop.now:
@@ -108,7 +115,8 @@ class Faults:
                     machine.ask_to_stop()  # as an operator does who has made room
                 continue
             at = self._restart_at.setdefault(machine.id, loop.now + self._rng.uniform(0.1, 4))
-            if loop.now >= at:
+            is_held = self._with_new_disk not in (None, machine) and machine in self._world.brokers
+            if loop.now >= at and not is_held:
                 self._world.say(f"{machine} starts")
                 machine.start()
         loop.at(loop.now + SUPERVISE_S, self._supervise)
@@ -149,6 +157,12 @@ class Faults:
             if machine.is_alive and raft is not None and raft.is_leader:
                 return machine
         return None
+
+    def _image(self) -> MetadataImage | None:
+        """The active controller's, with the records that are not committed yet."""
+        machine = self._controller()
+        controller = None if machine is None or machine.node is None else machine.node.quorum.controller
+        return controller.image if controller is not None and controller.is_active else None
 
     # Deaths.
 
@@ -419,7 +433,96 @@ class Faults:
             return None
         return self._reassign_to(partition, self._rng.sample(others, min(len(others), plan.replication_factor)))
 
-    def _reassign_to(self, partition: tuple[str, int], replicas: list[int]) -> str:
+    def _reassign_freely(self) -> str | None:
+        """To any number of replicas, also below min.insync.replicas, and whether or not a reassignment is running."""
+        brokers = self._world.plan.brokers
+        size = self._rng.randint(1, min(3, len(brokers)))
+        return self._reassign_to(self._partition(), self._rng.sample(brokers, size))
+
+    def _cancel_reassignment(self) -> str | None:
+        """Starts a reassignment to brokers of which one is down, and cancels or replaces it."""
+        brokers, partition = self._world.plan.brokers, self._partition()
+        target = self._rng.sample(brokers, self._rng.randint(1, min(3, len(brokers))))
+        replacement = self._rng.choice((None, None, self._rng.sample(brokers, 1), self._rng.sample(brokers, 2)))
+        self._take_down(self._machine(target[0]), 3.0)
+        self._unless_over(lambda: self._reassign_to(partition, replacement), 1.0, 4.0)
+        return f"{self._reassign_to(partition, target)}, then to {replacement}"
+
+    def _move_back(self) -> str | None:
+        """Moves a partition away, stops its new brokers, and moves it back while they are down."""
+        image, number = self._image(), self._rng.randrange(self._world.plan.partitions)
+        if image is None:
+            return None
+        partition, old = (TOPIC, number), list(image.topics.by_name[TOPIC].partitions[number].replicas)
+        others = [each for each in self._world.plan.brokers if each != old[0]]
+        target = self._rng.sample(others, min(len(others), self._rng.choice((1, 1, 2))))
+
+        def stop() -> None:
+            for broker in target:
+                self._take_down(self._machine(broker), 6.0)
+            self._unless_over(lambda: self._reassign_to(partition, old), 1.0, 5.0)
+
+        self._unless_over(stop, 1.0, 3.0)
+        return f"{self._reassign_to(partition, target)}, and back to {old}"
+
+    def _unregister(self) -> str | None:
+        """The broker comes back all the same."""
+        machine = self._rng.choice(self._world.brokers)
+        request = UnregisterBrokerRequest(broker_id=machine.id)
+
+        def unregister() -> None:
+            if not machine.is_alive:
+                self._ask(lambda admin: admin.ask_any(request, UnregisterBrokerResponse))
+
+        self._take_down(machine, 8.0)
+        self._unless_over(unregister, 1.0, 2.0)
+        return str(machine)
+
+    def _replace_disk(self) -> str | None:
+        return self._lose_disk(self._rng.choice(self._world.brokers))
+
+    def _last_loses_disk(self) -> str | None:
+        """The brokers go one after the other, and the last one comes back first, with an empty disk."""
+        *others, last = machines = self._rng.sample(self._world.brokers, len(self._world.brokers))
+        for position, machine in enumerate(others):
+            self._unless_over(partial(self._take_down, machine, 11.0), position, position + 0.5)
+        self._unless_over(partial(self._lose_disk, last), len(others), len(others) + 1)
+        return ", ".join(map(str, machines))
+
+    def _lose_disk(self, machine: Machine) -> str:
+        """The disk is replaced only if another broker has all records. Stopped brokers then wait for this one: a
+        partition that last saw its records on the lost disk would rightly wait for an operator."""
+
+        def replace() -> None:
+            image, world = self._image(), self._world
+            is_starting = any(each.is_alive and not each.is_started for each in world.brokers)
+            if image is None or machine.is_alive or is_starting or self._with_new_disk is not None:
+                return
+            if image.cluster.is_active(machine.id):
+                return
+            hosted = [each for _, _, each in image.topics.partitions() if machine.id in each.replicas]
+            if all({*each.isr, *each.elr} - {machine.id} for each in hosted):
+                machine.replace_disk()
+                world.raft_check.forget(machine.id)
+                self._with_new_disk, self._restart_at[machine.id] = machine, world.loop.now
+                world.counts["disks replaced"] += 1
+                world.say(f"{machine} has an empty disk")
+
+        self._take_down(machine, 5.0)
+        self._unless_over(replace, 3.5, 4.5)
+        return str(machine)
+
+    def _take_down(self, machine: Machine, at_least_s: float) -> None:
+        self._restart_at[machine.id] = self._world.loop.now + at_least_s + self._rng.uniform(0, 2)
+        if self._rng.random() < 0.6:
+            machine.ask_to_stop()
+        else:
+            machine.end(with_power=True)
+
+    def _unless_over(self, step: Callable[[], Any], shortest_s: float, longest_s: float) -> None:
+        self._later(lambda: None if self._is_over else step(), longest_s, shortest_s)
+
+    def _reassign_to(self, partition: tuple[str, int], replicas: list[int] | None) -> str:
         part = Reassignments.ReassignablePartition(partition_index=partition[1], replicas=replicas)
         topic = Reassignments.ReassignableTopic(name=partition[0], partitions=[part])
         request = Reassignments(topics=[topic], timeout_ms=5000)
@@ -479,6 +582,12 @@ class Faults:
                 ("segment.jitter.ms", "10"),
             )
         )
+        return self._set_topic_config(name, value)
+
+    def _change_min_isr(self) -> str | None:
+        return self._set_topic_config("min.insync.replicas", str(self._rng.randint(1, 3)))
+
+    def _set_topic_config(self, name: str, value: str) -> str:
         topic, _ = self._partition()
         config = AlterConfigs.AlterableConfig(name=name, config_operation=0, value=value)
         resource = AlterConfigs.AlterConfigsResource(resource_type=2, resource_name=topic, configs=[config])
@@ -497,4 +606,5 @@ def _kinds(plan: Plan) -> tuple[str, ...]:
         *(WITH_POWER if plan.is_synced else ()),
         *(WITH_ELIGIBLE_LEADERS if plan.has_eligible_leaders else ()),
         *(WITH_WORKERS if plan.workers else ()),
+        *plan.more_kinds,
     )

@@ -102,7 +102,16 @@ class Machine:
             initial_controllers=initial_controllers,
             no_initial_controllers=is_left_out,
         )
+        self._format_options = options
         format_directories(self._config, options, self.disk, self._random, WALL_START_MS)
+
+    def replace_disk(self) -> None:
+        """Gives the stopped machine an empty disk, formatted with new directory ids."""
+        assert not self.is_alive
+        self.disk = Disk(seed=self._rng.randrange(1 << 30))
+        for directory in self.directories:
+            self._mount(directory)
+        format_directories(self._config, self._format_options, self.disk, self._random, WALL_START_MS)
 
     @property
     def directory_id(self) -> Uuid:

@@ -57,6 +57,8 @@ class Plan:
     """Faults go on until so much of each has happened, within reason."""
     kinds: tuple[str, ...] = ()
     """Of faults; none: all that fit."""
+    more_kinds: tuple[str, ...] = ()
+    """Faults in addition to all that fit."""
     properties: dict[str, str] = field(default_factory=dict)
     topic_configs: dict[str, str] = field(default_factory=dict)
 
@@ -82,6 +84,13 @@ QUEUES: Final = range(3_000_000, 4_000_000)
 """These seeds are light too. They have a share group in place of the consumer group."""
 SCHEDULED: Final = range(3_500_000, 4_000_000)
 """In these of them the share group has a backoff, a delay or both."""
+ELECTIONS: Final = range(4_000_000, 5_000_000)
+"""These seeds draw any replication factor and min ISR, and operators change both while brokers are down. Every fourth
+has all workloads and all other faults too; the others are light."""
+ELECTION_FAULTS: Final = (
+    "move_back", "move_back", "reassign_freely", "reassign_freely", "cancel_reassignment", "change_min_isr",
+    "replace_disk", "last_loses_disk", "unregister", "end_in_turn", "kill_leader", "isolate", "kill_controller",
+)  # fmt: skip
 OF_TRANSACTIONS: Final = ("commits", "aborts", "fencings", "coordinator changes")
 LAST_REPLICA_FAULTS: Final = (
     *("last_loses_power",) * 6, "isolate", "isolate_leader", "isolate_coordinator", "reset", "slow_links",
@@ -100,6 +109,8 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in ELECTIONS:
+        return _with_election_faults(seed, plan, rng)
     if seed not in FOCUSED and seed not in QUEUES:
         return plan
     plan = replace(plan, members=rng.choice((2, 3, 4)))
@@ -124,12 +135,31 @@ def _left_out(seed: int) -> tuple[str, ...]:
     """A share coordinator changes in the place of a transaction coordinator."""
     if seed in QUEUES:
         return "commits", "aborts", "fencings"
-    return OF_TRANSACTIONS if seed in LIGHT else ()
+    return OF_TRANSACTIONS if seed in LIGHT or (seed in ELECTIONS and seed % 4) else ()
 
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the least of everything that a run of this seed shows to count."""
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
+
+
+def _with_election_faults(seed: int, plan: Plan, rng: random.Random) -> Plan:
+    """The controller is a node of its own, so that it sees the last replica go."""
+    plan = replace(
+        plan,
+        controllers=(1,),
+        brokers=(2, 3, 4, 5)[: rng.choice((2, 3, 3, 4))],
+        left_out=0,
+        min_insync=rng.choice((1, 2, 2, 3)),
+        has_eligible_leaders=rng.random() < 0.85,
+        keeps_deletions=True,
+        floor=counts_for(seed),
+    )
+    plan = replace(plan, replication_factor=min(rng.choice((1, 2, 2, 3)), len(plan.brokers)))
+    if seed % 4 == 0:
+        return replace(plan, more_kinds=ELECTION_FAULTS * 2)
+    kinds = ELECTION_FAULTS + (("move_directory",) * 2 if plan.directories > 1 else ())
+    return replace(plan, transactors=0, copiers=0, tables=0, recreators=0, members=0, kinds=kinds)
 
 
 def _with_last_replica_faults(plan: Plan) -> Plan:

@@ -192,6 +192,14 @@ def _unclean_stop_overlooked() -> AbstractContextManager[Any]:
     return patch.object(PartitionChange, "_update_elr", wrong)
 
 
+def _removed_replicas_eligible() -> AbstractContextManager[Any]:
+    return patch.object(PartitionChange, "_keeps_log", lambda change, replica: True)
+
+
+def _empty_disk_leads() -> AbstractContextManager[Any]:
+    return patch.object(PartitionChange, "_is_directory_missing", lambda change, replica: False)
+
+
 def _unclean_election() -> AbstractContextManager[Any]:
     return patch.object(PartitionChange, "_qualifies", lambda change, replica: change._can_lead(replica))
 
@@ -223,6 +231,16 @@ PLANTED: Final = {
             "unclean-stop-overlooked", "a replica that has lost its power stays an eligible leader",
             _unclean_stop_overlooked, ("last_loses_power",),
             changes={"has_eligible_leaders": True, "controllers": (1,), "brokers": (2, 3, 4)},
+        ),
+        Bug(
+            "removed-replicas-eligible", "a replica that a reassignment has removed stays an eligible leader",
+            _removed_replicas_eligible, ("move_back",),
+            changes={"has_eligible_leaders": True, "controllers": (1,), "brokers": (2, 3, 4), "calm_s": 8.0},
+        ),
+        Bug(
+            "empty-disk-leads", "the last leader is elected although it has come back with an empty disk",
+            _empty_disk_leads, ("last_loses_disk",),
+            changes={"has_eligible_leaders": True, "controllers": (1,), "brokers": (2, 3, 4), "calm_s": 15.0},
         ),
         Bug("no-truncation", "followers and leaders do not notice where their logs part", _no_truncation, CUTS),
         Bug("reads-beyond-commit", "consumers are given what is not committed", _reads_beyond_commit, CUTS),

@@ -5,13 +5,16 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import FOCUSED, QUEUES, SCHEDULED, draw_plan
+from tests.simulation.plan import ELECTIONS, FOCUSED, QUEUES, SCHEDULED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
-SHORT: Final = (4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1])
+SHORT: Final = (
+    4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
+    ELECTIONS[23],
+)  # fmt: skip
 """In `make test`. They were chosen to draw every fault and every size of a cluster."""
-FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30])
+FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30], *ELECTIONS[:60])
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -53,6 +56,8 @@ CAUGHT_BY: Final = {
     "unclean-election": 3,
     "all-are-eligible": 1,
     "unclean-stop-overlooked": 1,
+    "removed-replicas-eligible": 1,
+    "empty-disk-leads": 2,
     "stale-epoch-accepted": 9,
     "snapshot-forgets-configs": 1,
     "coordinators-do-not-wait": 31,
