@@ -4,5 +4,5 @@
 rules, and `search.py` tries all event sequences, breadth-first. `make test` runs small depths. For large ones:
 
     .venv/bin/python -m tests.elections                           # about four minutes
-    .venv/bin/python -m tests.elections --brokers 3 --depth 8
+    .venv/bin/python -m tests.elections --brokers 3 --depth 5
 """

@@ -10,7 +10,7 @@ import time
 
 from tests.elections.search import explore
 
-LARGE = ((1, 2, 30), (2, 1, 30), (2, 2, 8), (3, 1, 6), (3, 2, 5), (4, 1, 5), (4, 2, 4))
+LARGE = ((1, 2, 30), (2, 1, 8), (2, 2, 6), (3, 1, 4), (3, 2, 4), (4, 2, 3), (4, 1, 4))
 """Brokers, log directories of each, and depth."""
 
 

@@ -5,4 +5,6 @@ clients saw then. When the files on disk change, one more is made from a checkou
 
     git worktree add --detach /tmp/before COMMIT
     .venv/bin/python -m tests.released.make /tmp/before
+
+`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).
 """

@@ -19,6 +19,7 @@ from client.features import describe_features
 from tests.conformance.client import Client
 from tests.conformance.inventory import codes
 from tests.support.librdkafka import DEADLINE_S, admin, create_topic, group_consumer, produce, read_topics
+from tests.support.registry import ask, record_schema
 from tests.support.waiting import wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -26,6 +27,7 @@ FOREVER = {"retention.ms": "-1"}
 TOPICS = {**dict.fromkeys(CODECS, 1), "orders": 3, "transfers": 1, "compacted": 1}
 GROUP = "readers"
 QUEUE = "workers"
+PROTOCOLS = ("classic", "consumer")
 
 
 def write(bootstrap: str) -> None:
@@ -85,6 +87,41 @@ def queue_seen(bootstrap: str) -> list[list[int]]:
     return [[each["start_offset"], each["lag"]] for topic in group["topics"] for each in topic["partitions"]]
 
 
+def write_members(bootstrap: str) -> None:
+    """A group of each protocol, whose member has joined, committed and left."""
+    for protocol in PROTOCOLS:
+        consumer = group_consumer(bootstrap, f"{protocol}-members", {"group.protocol": protocol})
+        consumer.subscribe(["gzip"])
+        consumer.commit(consumer.consume(7, DEADLINE_S)[6], asynchronous=False)
+        consumer.close()
+
+
+def members_seen(bootstrap: str) -> dict[str, list[list[Any]]]:
+    found = {protocol: _offsets(bootstrap, f"{protocol}-members") for protocol in PROTOCOLS}
+    assert all(found.values())
+    return found
+
+
+def write_schemas(registry_port: int) -> None:
+    for fields in (("id",), ("id", "amount")):
+        _ask_registry(registry_port, "POST", "/subjects/orders-value/versions", record_schema("Order", *fields))
+
+
+def schemas_seen(registry_port: int) -> list[Any]:
+    return [_ask_registry(registry_port, "GET", f"/subjects/orders-value/versions/{number}") for number in (1, 2)]
+
+
+def _ask_registry(port: int, method: str, path: str, body: object = None) -> Any:
+    def attempt() -> Any:
+        try:
+            answer = ask(f"http://127.0.0.1:{port}", method, path, body)
+        except OSError:
+            return None  # The registry starts after the node.
+        return answer.json if answer.status == 200 else None
+
+    return wait_until(attempt, f"the registry serves {path}")
+
+
 def seen(bootstrap: str) -> dict[str, Any]:
     """As plain values, for JSON."""
     return {
@@ -104,9 +141,9 @@ def levels(bootstrap: str) -> dict[str, int]:
         return {name: feature.level for name, feature in describe_features(client).items() if feature.level}
 
 
-def _offsets(bootstrap: str) -> list[list[Any]]:
+def _offsets(bootstrap: str, group: str = GROUP) -> list[list[Any]]:
     client = admin(bootstrap)
-    found = client.list_consumer_group_offsets([ConsumerGroupTopicPartitions(GROUP)])[GROUP].result(DEADLINE_S)
+    found = client.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(DEADLINE_S)
     return sorted([each.topic, each.partition, each.offset, each.metadata] for each in found.topic_partitions)
 
 

@@ -9,8 +9,19 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from tests.released.history import levels, queue_seen, seen, write, write_queue
+from tests.released.history import (
+    levels,
+    members_seen,
+    queue_seen,
+    schemas_seen,
+    seen,
+    write,
+    write_members,
+    write_queue,
+    write_schemas,
+)
 from tests.support.node import BarnabasNode
+from tests.support.ports import free_ports
 
 HERE = Path(__file__).parent
 PROPERTIES = {"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2"}
@@ -22,7 +33,8 @@ def make(checkout: Path) -> Path:
     with tempfile.TemporaryDirectory() as name:
         expected: dict[str, object] = {}
         for end in ("clean", "killed"):
-            node = BarnabasNode(Path(name) / end, PROPERTIES)
+            (registry_port,) = free_ports(1)
+            node = BarnabasNode(Path(name) / end, {**PROPERTIES, "gateway.registry.port": str(registry_port)})
             node.checkout = checkout
             try:
                 node.start()
@@ -31,6 +43,10 @@ def make(checkout: Path) -> Path:
                 if "share.version" in found:
                     write_queue(node.bootstrap)
                     expected["queue"] = queue_seen(node.bootstrap)
+                write_members(node.bootstrap)
+                expected["members"] = members_seen(node.bootstrap)
+                write_schemas(registry_port)
+                expected["schemas"] = schemas_seen(registry_port)
                 expected[end] = seen(node.bootstrap)
                 _ = node.stop() if end == "clean" else node.kill()
             finally:
@@ -38,11 +54,11 @@ def make(checkout: Path) -> Path:
         (Path(name) / "expected.json").write_text(json.dumps(expected, indent=1))
         with tarfile.open(archive, "w:xz", preset=9) as kept:
             for path, kept_name in (("clean/data", "clean"), ("killed/data", "killed"), ("expected.json",) * 2):
-                kept.add(Path(name) / path, kept_name, filter=_nobodys)
+                kept.add(Path(name) / path, kept_name, filter=without_owner)
     return archive
 
 
-def _nobodys(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+def without_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = ""
     return entry

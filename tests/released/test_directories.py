@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 
-from tests.released.history import levels, queue_seen, seen
+from tests.released.history import levels, members_seen, queue_seen, schemas_seen, seen
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.archives import unpack
 from tests.support.kafka_peer import EARLIER
 from tests.support.librdkafka import produce
 from tests.support.node import BarnabasNode
+from tests.support.ports import free_ports
 
 KEPT = sorted(Path(__file__).parent.glob("*.tar.xz"))
 # The records and offsets are as old as the archive.
@@ -46,6 +47,8 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         produce(node.bootstrap, "orders", [b"one more"], partition=0)
         assert node.stop() == 0
         node.check_files()
+        if "schemas" in kept(tmp_path):
+            node.properties["gateway.registry.port"] = str(free_ports(1)[0])
         node.start()
         again = seen(node.bootstrap)
         assert len(again["read_committed"]["orders"]) == len(expected["read_committed"]["orders"]) + 1
@@ -53,6 +56,9 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         assert levels(node.bootstrap) == kept(tmp_path).get("levels", LEVELS)
         if "queue" in kept(tmp_path):
             assert queue_seen(node.bootstrap) == kept(tmp_path)["queue"] == [[6, 32]]
+        if "schemas" in kept(tmp_path):
+            assert schemas_seen(int(node.properties["gateway.registry.port"])) == kept(tmp_path)["schemas"]
+            assert members_seen(node.bootstrap) == kept(tmp_path)["members"]
     finally:
         node.kill()
 
