@@ -50,7 +50,7 @@ _SIGNED: Final = {"": OffsetSpecKind.OFFSET, "+": OffsetSpecKind.AFTER_START, "-
 def parse_offset_spec(text: str) -> OffsetSpec:
     """An argparse type."""
     if text.startswith("@"):
-        return OffsetSpec(OffsetSpecKind.TIME, _moment_ms(text))
+        return OffsetSpec(OffsetSpecKind.TIME, parse_time_spec(text))
     named = _NAMED.get(text.lower())
     if named is not None:
         return named
@@ -60,12 +60,13 @@ def parse_offset_spec(text: str) -> OffsetSpec:
     return OffsetSpec(_SIGNED[found[1]], int(found[2]))
 
 
-def _moment_ms(text: str) -> int:
-    when = text[1:]
+def parse_time_spec(text: str) -> int:
+    """Parses the TIME of an offset spec, with or without its @. An argparse type."""
+    when = text.removeprefix("@")
     if when.startswith("+"):
         return round((time.time() + parse_duration(when[1:])) * 1000)
     # rpk writes "ago" with a minus sign.
-    return parse_timestamp(text if when.isdecimal() else when.removeprefix("-"))
+    return parse_timestamp(f"@{when}" if when.isdecimal() else when.removeprefix("-"))
 
 
 def resolve_offsets(client: Client, partitions: Collection[TopicPartition], where: OffsetSpec) -> Offsets:

@@ -38,6 +38,7 @@ group describe readers
 group seek readers --to start
 group export readers > offsets.json
 group import offsets.json
+group replay workers --since 2h
 group delete-offsets readers -t orders
 group delete readers
 schema register invoices-value invoice.avsc

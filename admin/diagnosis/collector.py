@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -36,6 +37,7 @@ from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
+from client.groups import SHARE, list_all_groups
 from client.log_dirs import describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.settings import Settings
@@ -82,7 +84,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 14
+    STEPS: Final = 15
 
     def run(self) -> Snapshot:
         snapshot = self.snapshot
@@ -107,6 +109,7 @@ class SnapshotCollector:
                 ("clocks", self._ask_clocks),
                 ("transactions", lambda client: collect_open_transactions(client, snapshot)),
                 ("groups", lambda client: collect_unstable_groups(client, snapshot)),
+                ("dead letter topics", self._check_dead_letter_topics),
             )
             for done, (name, ask) in enumerate(parts):
                 self._progress(done + 1)
@@ -257,6 +260,18 @@ class SnapshotCollector:
             ahead_ms = newest - now_ms()
             if ahead_ms > 0:
                 self.snapshot.clocks.append(Clock(of=f"broker {broker.id}", ahead_ms=ahead_ms, is_least=True))
+
+    def _check_dead_letter_topics(self, client: Client) -> None:
+        if not self.snapshot.has_share_groups:
+            return
+        groups = [each.id for each in list_all_groups(client, types=[SHARE])]
+        names = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
+        checked = {name: check_topic(client, name) for name in set(names.values())}
+        for group, name in names.items():
+            if problem := checked[name].problem:
+                self.snapshot.dead_letter_problems[group] = problem
+            elif refusal := checked[name].refusal:
+                self.snapshot.unknown[f"dead letter topic {name}"] = refusal
 
     # Sources other than the Kafka protocol.
 

@@ -195,5 +195,7 @@ class Snapshot(Struct):
     transactions: list[OpenTransaction] = []
     groups: list[Group] = []
     has_share_groups: bool = False
+    dead_letter_problems: dict[str, str] = {}
+    """The reason why a share group loses dead letters, by its id."""
     unknown: dict[str, str] = {}
     """The reason why a part could not be collected, by its name."""

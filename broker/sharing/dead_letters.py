@@ -97,7 +97,7 @@ class DeadLetterWriter:
                     continue
                 count = 1 if isinstance(error, RefusedBatchError) else len(letters)
                 self._report_failure(source, count, some[0].offset, error)
-            except Exception as error:  # The records stay in flight, whatever has failed.
+            except Exception as error:  # The records stay in flight after any other failure.
                 await asyncio.sleep(retry.failed(error))
                 continue
             retry.succeeded()

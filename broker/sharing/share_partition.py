@@ -296,7 +296,7 @@ class SharePartition:
         return self._has_turned_strict if settings.is_strict is None else settings.is_strict
 
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
-        """Returns how many bytes a fetch could get, or `max_bytes` if it has to look for itself."""
+        """Returns the available bytes, or `max_bytes` if only an attempt to acquire can tell."""
         offset, replica_log = self.next_offset(settings), self.replica.log
         if offset is None:
             return 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -10,12 +11,14 @@ from admin.name_matching import is_pattern, match_names, unknown_name_error
 from admin.settings import config_error_hints, known_keys
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
+from client.escaping import escape
 from client.exits import OK
 from commands.clusters.arguments import add_action, add_actions, add_names, client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.names import names_in
 from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
 from commands.terminal.rows import Column, Row, show
+from config.dead_letters import TOPIC_NAME
 
 KINDS: Final = {
     "topic": ("TOPIC", "a topic, or a pattern such as 'order*'"),
@@ -95,9 +98,19 @@ def _run_change(options: argparse.Namespace) -> int:
                     alter_configs(client, resource, settings, removed)
                 result = "set" if settings else "unset"
                 rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
+        if options.kind == "group" and rows and settings.get(TOPIC_NAME):
+            _warn_of_dead_letter_topic(client, settings[TOPIC_NAME].strip())
     named = () if options.kind == "cluster" else (Column("name", options.kind),)
     show(rows, (*named, Column("key", "setting"), Column("result")), output_format(options))
     return attempts.code
+
+
+def _warn_of_dead_letter_topic(client: Client, name: str) -> None:
+    """This is no error, because the topic may be created afterwards."""
+    from admin.dead_letters.topics import check_topic
+
+    if problem := check_topic(client, name).problem:
+        print(f"barnabas: warning: dead letters will be lost, because {escape(problem)}", file=sys.stderr)
 
 
 def _check_keys(kind: str, keys: Iterable[str]) -> None:

@@ -6,7 +6,14 @@ import argparse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from admin.name_matching import UnknownNameError, match_names
-from admin.offsets import HELP, offsets_of_group, parse_offset_spec, require_empty_group, resolve_offsets
+from admin.offsets import (
+    HELP,
+    offsets_of_group,
+    parse_offset_spec,
+    parse_time_spec,
+    require_empty_group,
+    resolve_offsets,
+)
 from admin.quantities import pluralize
 from client.client import Client
 from client.errors import ClientError, check
@@ -82,6 +89,15 @@ def add(parser: argparse.ArgumentParser) -> None:
     importing.add_argument("names", metavar="GROUP", nargs="*", help="only these groups (default: all in the file)")
     importing.add_argument("--as", dest="other", metavar="GROUP", help="set them for this group instead")
     _add_change_options(importing)
+
+    replay = add_action(actions, "replay", _run_replay, "send a queue's dead letters back to their topics", asks=True)
+    replay.add_argument("name", metavar="GROUP", help="a share group with a dead letter topic")
+    times = "such as 2h (two hours ago), 2026-01-31T09:30 or @MILLISECONDS"
+    replay.add_argument(
+        "--since", type=parse_time_spec, metavar="TIME", help=f"only letters from this time on, {times}"
+    )
+    replay.add_argument("--until", type=parse_time_spec, metavar="TIME", help="only letters before this time")
+    replay.add_argument("--dry-run", action="store_true", help="only show what would be sent")
 
 
 def _add_change_options(parser: argparse.ArgumentParser) -> None:
@@ -277,6 +293,12 @@ def _delete_offsets(client: Client, group: Listing, partitions: Sequence[TopicPa
 
 
 _EXPORT_COLUMNS = (Column("group"), Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset")))
+
+
+def _run_replay(options: argparse.Namespace) -> int:
+    from commands.clusters import group_replay
+
+    return group_replay.run(options)
 
 
 def _run_export(options: argparse.Namespace) -> int:

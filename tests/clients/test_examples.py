@@ -24,7 +24,7 @@ ELSEWHERE = (
         "registry",
         "rest",
     ),
-    *("group delete", "group import", "group seek", "schema delete", "topic delete", "user"),
+    *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),
 )
 """These want an authorizer or other nodes, somebody who answers or looks, or a transaction."""

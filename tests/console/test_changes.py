@@ -9,9 +9,10 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 
 from client.acls import EVERYTHING, describe_acls
-from client.groups import committed
+from client.groups import commit, committed
 from client.offsets import EARLIEST, LATEST, list_offsets
 from client.produce import write_record
+from client.producer import NewRecord
 from client.quotas import describe_quotas
 from client.topics import NewTopic, describe_topics, topic_names
 from gateway.console.changes.table import CHANGES
@@ -24,6 +25,7 @@ from tests.console.conftest import Served
 from tests.console.forms import ORIGIN, filled, send
 from tests.support.asgi import ask
 from tests.support.hanging import make_hanging
+from tests.support.queues import queue_with_dead_letters, reject_all
 from tests.support.waiting import wait_until
 
 
@@ -95,6 +97,20 @@ def test_a_record_that_is_sent_again_keeps_its_bytes(served: Served) -> None:
             assert send(served.app, address, **{**filled(served.app, address), "to": "second-try"}).status == 303
             again = record_at(client, TopicPartition("second-try", 0), offset)
             assert (again.key, again.value, again.headers) == (key, value, headers)
+
+
+def test_dead_letters_are_listed_and_replayed(served: Served) -> None:
+    with served.connect() as client:
+        queue_with_dead_letters(client, "senders", "mails")
+        reject_all(client, "senders", "mails", [NewRecord(None, b"hello")])
+        commit(client, "auditors", {TopicPartition("mails", 0): 0})
+        page = ask(served.app, "/group/dead-letters?id=senders").text
+        assert "Offset rejected by client." in page and "not replayed" in page
+        assert "/group/replay" not in ask(served.read_only, "/group/dead-letters?id=senders").text
+        assert "auditors" in ask(served.app, "/group/replay?id=senders").text
+        assert send(served.app, "/group/replay?id=senders").status == 303
+        assert record_at(client, TopicPartition("mails", 0), 1).value == b"hello"
+        assert "not replayed" not in ask(served.app, "/group/dead-letters?id=senders").text
 
 
 def test_a_topic_that_others_have_just_made_is_there(served: Served) -> None:

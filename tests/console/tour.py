@@ -27,6 +27,8 @@ WITH_DATA: Final = {
     "/group?id=workers": "1 member",
     "/group/explanation?id=workers": "records from offset",
     "/group/offsets?id=mailers&to=end": "New offset",
+    "/group/dead-letters?id=workers": "has no dead letter topic",
+    "/group/replay?id=workers": "no dead letters to replay",
     "/group/delete?id=workers": "share.auto.offset.reset",
     "/group?id=totals": "0_0, 0_1, 0_2",
     "/group?id=schema-registry": "to share work",

@@ -13,11 +13,16 @@ from confluent_kafka import Consumer, TopicPartition
 
 from tests.conformance.client import Client
 from tests.support.apache_kafka import ApacheKafka
+from tests.support.kafka_commands import Commands
 from tests.support.kafka_tools import run_java
 from tests.support.librdkafka import DEADLINE_S, create_topic, group_consumer, produce
 from tests.support.node import BarnabasNode
 
 TOPIC = "letters"
+QUEUE_KEYS = " ".join(
+    f"barnabas.share.{each}" for each in ("strict.limit=true", "backoff.ms=9", "backoff.max.ms=99", "delay.ms=9")
+)
+"""Apache Kafka does not have these keys. They must keep it neither from starting, nor from applying the others."""
 SESSIONS = {
     "group.consumer.min.session.timeout.ms": "6000",
     "group.consumer.session.timeout.ms": "6000",
@@ -155,6 +160,8 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         assert members.heartbeat(SHARE, 0) > epochs[SHARE]
         members.heartbeat(SHARE, -1)
         members.set_start_offset(7)
+        Commands(node.bootstrap).text(f"config set group {SHARE} {QUEUE_KEYS} share.heartbeat.interval.ms=7000")
+        Commands(node.bootstrap).text(f"config set cluster {QUEUE_KEYS}")
         described = run_java(GROUPS_TOOL, ["--bootstrap-server", node.bootstrap, "--describe", "--all-groups"])
         found = re.findall(rf"^(\w+) +{TOPIC} +0 +3 +10 +7 ", described, re.MULTILINE)
         assert sorted(found) == sorted((EMPTY, LEFT, UNUSED, DELETED))
@@ -184,6 +191,9 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         assert members.streams_group() == busy, "the rebalance goes on where it was"
         for group in (EMPTY, UNUSED, STREAMS, SHARE, DELETED):
             assert members.heartbeat(group, 0) > 0
+        joins = {"group_id": SHARE, "member_id": "other", "member_epoch": 0, "subscribed_topic_names": [TOPIC]}
+        assert members.client.quietly("ShareGroupHeartbeat", **joins)["heartbeat_interval_ms"] == 7000
+        Commands(kafka.bootstrap).text(f"config set group {SHARE} share.delivery.count.limit=3")
         assert listed(kafka.bootstrap) == {
             **dict.fromkeys((EMPTY, UNUSED, DELETED), "Consumer"),
             LEFT: "Classic",

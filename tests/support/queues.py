@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from client.client import Client
-from client.offsets import leaders
-from client.share_consumer import ShareConsumer
+from client.configs import GROUP, Resource, alter_configs
+from client.offsets import LATEST, leaders, list_offsets, offsets_at
+from client.producer import NewRecord, Producer
+from client.share_consumer import Acknowledgement, ShareConsumer
 from client.share_groups import alter_start_offsets
+from client.topics import NewTopic, create_topic
+from config.dead_letters import ENABLE, TOPIC_NAME
+from protocol.ids import TopicPartition
 from tests.support.waiting import wait_until
 
 PATIENT = {
@@ -26,3 +33,25 @@ def holding(client: Client, group: str, topic: str, count: int) -> ShareConsumer
     worker = ShareConsumer(client, group, [topic])
     wait_until(lambda: worker.poll(0.2, count), "records of the queue")
     return worker
+
+
+def reject_all(client: Client, group: str, topic: str, records: Sequence[NewRecord]) -> None:
+    """Writes records to partition 0 of a queue, rejects them, and waits for their dead letters in `dlq.TOPIC`."""
+    letters = TopicPartition(f"dlq.{topic}", 0)
+    end = offsets_at(client, [letters], LATEST)[letters]
+    offsets = [each.offset for each in Producer().write(client, topic, [one._replace(partition=0) for one in records])]
+    worker = holding(client, group, topic, len(records))
+    worker.acknowledge(TopicPartition(topic, 0), dict.fromkeys(offsets, Acknowledgement.REJECT))
+    worker.close()
+    wait_until(lambda: offsets_at(client, [letters], LATEST)[letters] >= end + len(records), "dead letters")
+
+
+def queue_with_dead_letters(client: Client, group: str, topic: str, *, copies: bool = True) -> None:
+    """Creates a share group, and its topic and `dlq.TOPIC` if they are missing."""
+    for new in (NewTopic(topic, 1), NewTopic(f"dlq.{topic}", 1, configs={ENABLE: "true"})):
+        if not leaders(client, [new.name]):
+            create_topic(client, new)
+            wait_until(lambda new=new: list_offsets(client, {TopicPartition(new.name, 0): LATEST}))
+    settings = {TOPIC_NAME: f"dlq.{topic}", "errors.deadletterqueue.copy.record.enable": str(copies).lower()}
+    alter_configs(client, Resource(GROUP, group), settings, [])
+    alter_start_offsets(client, group, offsets_at(client, leaders(client, [topic]), LATEST))

@@ -35,6 +35,7 @@ def run_pytest(directory: Path) -> str:
         ("aiokafka_service", "aiokafka", 2),
         ("confluent_kafka_service", "confluent_kafka", 2),
         ("faststream_app", "faststream", 2),
+        ("queue_worker", "confluent_kafka", 3),
         ("two_hundred_tests", "xdist", 200),
     ],
 )

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from admin.dead_letters.topics import DeadLetterTopic
 from admin.diagnosis.explain import dead_letters, queue, streams
 from admin.diagnosis.finding import some
 from admin.diagnosis.group_history import Rebalance
@@ -20,7 +21,7 @@ from client.any_group import find_group
 from client.client import Client
 from client.errors import ClientError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
-from client.lag import describe_full_lag
+from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
 from protocol.coordinator.partitioning import partition_for
 from protocol.ids import TopicPartition
@@ -75,12 +76,14 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """The rebalance reason, which only a Barnabas coordinator reports."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
+    past_end: list[str] | UnsetType = UNSET
+    """The partitions whose committed offset is greater than the end of their log."""
     type: str | UnsetType = UNSET
     """This field and the next four are unset for consumer groups."""
     protocol: str | UnsetType = UNSET
     """Of a classic group that reads no topics."""
     shares: list[queue.SharePartitionFacts] | UnsetType = UNSET
-    dead_letter_topic: dead_letters.DeadLetters | UnsetType = UNSET
+    dead_letter_topic: DeadLetterTopic | UnsetType = UNSET
     tasks: streams.StreamsFacts | UnsetType = UNSET
 
 
@@ -122,7 +125,9 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         facts.type, facts.shares = SHARE, queue.collect_facts(client, group, pages)
         facts.dead_letter_topic = dead_letters.collect_facts(client, group) or UNSET
     else:
-        facts.uncommitted = _uncommitted(client, group)
+        lags = describe_full_lag(client, group)
+        facts.uncommitted = _uncommitted(lags)
+        facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
         facts.lags = _lags(client, group)
     return facts
 
@@ -148,7 +153,7 @@ def _add_rebalances(facts: GroupFacts, seen: Sequence[Rebalance]) -> None:
     facts.generations_seen, facts.seen_since_ms = len(seen), seen[0].timestamp_ms
 
 
-def _uncommitted(client: Client, group: Group) -> list[Uncommitted]:
+def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
     """Returns the partitions with records but no committed offset, largest first."""
     found = [
         Uncommitted(
@@ -156,7 +161,7 @@ def _uncommitted(client: Client, group: Group) -> list[Uncommitted]:
             records=each.end - each.start,
             reader=None if each.member is None else each.member.name,
         )
-        for each in describe_full_lag(client, group)
+        for each in lags
         if each.position is None and each.end is not None and each.start is not None and each.end > each.start
     ]
     return sorted(found, key=lambda each: -each.records)
@@ -250,7 +255,12 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
 
 def _why_behind(facts: GroupFacts) -> Iterator[str]:
     is_ready = facts.tasks is UNSET or facts.tasks.not_ready is None
-    if is_ready and not facts.lags and not facts.uncommitted:
+    if facts.past_end is not UNSET:
+        yield (
+            f"Its committed offset is past the end of the log in {some(facts.past_end)}, as after a power failure or "
+            f"an unclean election. Its consumers can skip new records there (`{command('group', 'seek')}` moves it)."
+        )
+    elif is_ready and not facts.lags and not facts.uncommitted:
         yield "It has read all records."
     if facts.lags:
         total = sum(each.records for each in facts.lags)

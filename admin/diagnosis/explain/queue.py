@@ -34,6 +34,19 @@ class InFlightRange(msgspec.Struct, kw_only=True):
     """The member that holds their lock; None while they wait for their next delivery."""
     held_ms: int | None = None
     lock_left_ms: int | None = None
+    backoff_left_ms: int | None = None
+
+
+class LockTimeout(msgspec.Struct, kw_only=True):
+    """The last lock that expired in a partition."""
+
+    ago_ms: int
+    records: int
+    """How many records of one fetch were unfinished."""
+    max_records: int
+    """How many the worker had asked for."""
+    is_strict: bool
+    """Whether the leader now gives workers no more than they ask for."""
 
 
 class SharePartitionFacts(msgspec.Struct, kw_only=True):
@@ -50,6 +63,9 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     more_runs: int = 0
     is_full: bool = False
     """Whether the in-flight limit is reached, so that no new records are delivered until the oldest are done."""
+    is_delayed: bool = False
+    """Whether records are waiting for barnabas.share.delay.ms."""
+    lock_timeout: LockTimeout | None = None
 
 
 def collect_facts(client: Client, group: Group, pages: NodePages) -> list[SharePartitionFacts]:
@@ -86,6 +102,8 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
     if reported is not None:
         share.start_offset, share.records = reported["start_offset"], reported["records"]
         share.more_runs, share.is_full = reported["more_runs"], reported["is_full"]
+        share.is_delayed = reported.get("is_delayed", False)
+        share.lock_timeout = msgspec.convert(reported.get("lock_timeout"), LockTimeout | None)
         for run in reported["runs"]:
             member = names.get(run["member"], "a member that has left") if "member" in run else None
             share.runs.append(msgspec.convert({**run, "member": member}, InFlightRange))
@@ -106,6 +124,9 @@ def sentences(group: str, shares: list[SharePartitionFacts]) -> Iterator[str]:
         yield from (_run(share.partition, run) for run in runs[:RUNS_NAMED])
         if more := len(runs[RUNS_NAMED:]) + share.more_runs:
             yield f"{share.partition} has {pluralize(more, 'more run')} of records in flight."
+    timeouts = [(each.partition, each.lock_timeout) for each in shares if each.lock_timeout is not None]
+    if timeouts:
+        yield _explain_timeout(*min(timeouts, key=lambda each: each[1].ago_ms))
     if unknown:
         seek = command("group", "seek", "--to=start", f"--topic={unknown[0].rpartition('-')[0]}", names=[group])
         yield (
@@ -123,6 +144,8 @@ def _why(share: SharePartitionFacts) -> str:
         return "; no member reads it"
     if share.is_full:
         return "; no new ones are handed out until the first are done (share.partition.max.record.locks)"
+    if share.is_delayed:
+        return "; some of them are younger than barnabas.share.delay.ms"
     is_idle = share.runs is not None and not any(run.member for run in share.runs)
     return f"; it has {pluralize(share.members, 'member')}{', and no record is handed out' if is_idle else ''}"
 
@@ -132,9 +155,34 @@ def _run(partition: str, run: InFlightRange) -> str:
     offsets = f"Offset {run.first}" if is_one else f"Offsets {run.first} to {run.last}"
     if run.member is None:
         verb = "waits" if is_one else "wait"
-        return f"{offsets} of {partition} came back, and {verb} for delivery {run.deliveries + 1}."
+        left = (
+            f", after a backoff that ends in {duration_text(-(-run.backoff_left_ms // 1000))}"
+            if run.backoff_left_ms
+            else ""
+        )
+        return f"{offsets} of {partition} came back, and {verb} for delivery {run.deliveries + 1}{left}."
     held, left = (duration_text((each or 0) // 1000) for each in (run.held_ms, run.lock_left_ms))
     return (
         f"{offsets} of {partition} went to {run.member} {held} ago, in delivery {run.deliveries}; "
         f"the lock ends in {left}."
     )
+
+
+def _explain_timeout(partition: str, timeout: LockTimeout) -> str:
+    ago, records = duration_text(timeout.ago_ms // 1000), pluralize(timeout.records, "unfinished record")
+    fact = f"A lock expired {ago} ago on {records} of {partition}; the worker had asked for {timeout.max_records}."
+    advice = []
+    if timeout.records > timeout.max_records:
+        advice.append(
+            "It had got a producer's whole batch, and the leader now delivers no more than workers ask for."
+            if timeout.is_strict
+            else "It had got a producer's whole batch; barnabas.share.strict.limit=true prevents that."
+        )
+    if timeout.max_records > 1:
+        advice.append(
+            "Unless that worker was stuck, workers ask for more than they finish within a lock: lower their "
+            "max.poll.records, or raise share.record.lock.duration.ms."
+        )
+    elif timeout.records == 1:
+        advice.append("If one job can take that long, raise share.record.lock.duration.ms.")
+    return " ".join([fact, *advice])

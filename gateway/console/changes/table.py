@@ -17,6 +17,7 @@ CHANGES: Final = (
     FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
     FormAction("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
     FormAction("/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved"),
+    FormAction("/group/replay", "groups/replay.html", groups.replay_form, groups.replay, "replayed"),
     FormAction("/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted"),
     FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved"),
     FormAction("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),

@@ -27,6 +27,7 @@ VIEWS: Final = (
     View("/topics/{topic}/records/{partition:int}/{offset:int}", "topics/record.html", records.one_record),
     View("/groups", "groups/list.html", groups.all_groups),
     View("/group", "groups/group.html", groups.one_group),
+    View("/group/dead-letters", "groups/dead_letters.html", groups.dead_letters),
     View("/group/explanation", "groups/explanation.html", groups.explanation),
     View("/schemas", "schemas/list.html", schemas.all_subjects),
     View("/schema", "schemas/schema.html", schemas.one_version),

@@ -199,6 +199,7 @@ BROKEN: Final[dict[str, Break]] = {
     "transaction-hangs": open_transaction(state="CompleteAbort"),
     "transaction-overdue": open_transaction(started_ms=NOW_MS - 600 * SECOND),
     "group-not-ready": group(not_ready="it reads orders, which does not exist"),
+    "dead-letter-topic-unusable": lambda snapshot: snapshot.dead_letter_problems.update(workers="it is missing"),
     "group-rebalances": group(generations=12, minutes=9.5, why="reader-1 at 10.0.0.9 left"),
 }
 """How a healthy cluster is broken, by the finding that this leads to."""

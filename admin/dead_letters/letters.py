@@ -1,0 +1,196 @@
+"""Reads the dead letters of a share group, and keeps track of the ones that were replayed.
+
+That progress is stored in a compacted topic, because committed offsets expire and cannot describe a range of time. Each
+record there has a group and a partition of a dead letter topic as its key, and ranges of offsets as its value.
+"""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+import msgspec
+
+from admin.dead_letters.topics import topics_of_groups
+from client.advice import command
+from client.client import Client
+from client.errors import ClientError, RefusedError, UnreachableError
+from client.fetched import batches_of, next_offset
+from client.offsets import EARLIEST, LATEST, leaders, offsets_at
+from client.producer import NewRecord, Producer
+from client.reader import FetchConfig, Reader
+from client.topics import NewTopic, create_topic
+from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import TopicPartition, uuid_to_string
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.records.record import Record
+
+PROGRESS_TOPIC: Final = "_barnabas_replays"
+READ_TIMEOUT_S: Final = 30.0
+_PROGRESS_CONFIGS: Final = {"cleanup.policy": "compact", "segment.bytes": str(16 << 20)}
+_END: Final = itemgetter(1)
+
+
+class DeadLetter(NamedTuple):
+    partition: TopicPartition
+    record: Record
+    """The letter itself, in that partition of the dead letter topic."""
+    source: TopicPartition
+    source_offset: int
+    deliveries: str
+    cause: str
+    value_missing: str | None
+    """The reason why the broker could not copy the value."""
+
+    @property
+    def has_copy(self) -> bool:
+        """A group that copies nothing writes neither key nor value."""
+        return self.value_missing is None and (self.record.key is not None or self.record.value is not None)
+
+
+def parse_letter(group: str, partition: TopicPartition, record: Record) -> DeadLetter | None:
+    """Returns None for a letter of another group, and for any other record."""
+    headers = {name: bytes(value or b"").decode("utf-8", "surrogateescape") for name, value in record.headers}
+    names = "group", "topic", "partition", "offset", "delivery.count", "message"
+    owner, topic, number, offset, deliveries, cause = (headers.get(HEADER_PREFIX + name, "") for name in names)
+    if owner != group or not topic or not all(each.isdecimal() and len(each) < 19 for each in (number, offset)):
+        return None
+    source = TopicPartition(topic, int(number))
+    return DeadLetter(partition, record, source, int(offset), deliveries, cause, headers.get(VALUE_MISSING))
+
+
+class OffsetRanges:
+    """A set of offsets, as sorted half-open ranges that do not touch."""
+
+    def __init__(self, ranges: Sequence[tuple[int, int]] = ()) -> None:
+        self.ranges = list(ranges)
+
+    def __contains__(self, offset: int) -> bool:
+        index = bisect_right(self.ranges, offset, key=_END)
+        return index < len(self.ranges) and self.ranges[index][0] <= offset
+
+    def add(self, start: int, end: int) -> None:
+        first = last = bisect_left(self.ranges, start, key=_END)
+        while last < len(self.ranges) and self.ranges[last][0] <= end:
+            start, end = min(start, self.ranges[last][0]), max(end, self.ranges[last][1])
+            last += 1
+        self.ranges[first:last] = [(start, end)]
+
+    def gaps(self, start: int, end: int) -> Iterator[range]:
+        """Yields the stretches from `start` to below `end` that are not in the set."""
+        for first, after in [*self.ranges, (end, end)]:
+            if start < min(first, end):
+                yield range(start, min(first, end))
+            start = max(start, after)
+
+
+class DeadLetterQueue:
+    """The dead letter topic of one group. Its methods raise ClientError."""
+
+    def __init__(self, client: Client, group: str) -> None:
+        name = topics_of_groups(client, [group]).get(group)
+        if name is None:
+            setting = command("config", "set", "group", names=[group])
+            raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")
+        self.client, self.group, self.topic = client, group, name
+        self.offsets = log_ranges(client, name)
+        """The offsets of each partition at this moment. A record that fails again gets a later one."""
+        if not self.offsets:
+            raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
+        self.done = {each: OffsetRanges() for each in self.offsets}
+        """The offsets that need no replay: they were replayed, or have no letter of this group."""
+        self._topic_id = _topic_id(client, name)
+        self._has_progress_topic = False
+        self._load_progress()
+
+    def newest(self, count: int) -> list[DeadLetter]:
+        """Returns the group's letters among the last `count` records of each partition, newest first."""
+        found = (
+            parse_letter(self.group, partition, record)
+            for partition, offsets in self.offsets.items()
+            for record in read_records(self.client, partition, offsets[-count:])
+        )
+        return sorted(filter(None, found), key=lambda each: (each.record.timestamp, each.record.offset), reverse=True)
+
+    def _key(self, partition: TopicPartition) -> bytes:
+        """A topic that is deleted and created again has another id, and so no progress."""
+        return f"{self._topic_id}:{partition.partition}:{self.group}".encode("utf-8", "surrogateescape")
+
+    def _load_progress(self) -> None:
+        partitions = {self._key(each): each for each in self.offsets}
+        for partition, offsets in log_ranges(self.client, PROGRESS_TOPIC).items():
+            self._has_progress_topic = True
+            for record in read_records(self.client, partition, offsets):
+                if (key := bytes(record.key or b"")) in partitions:
+                    try:
+                        ranges = msgspec.json.decode(record.value or b"[]", type=list[tuple[int, int]])
+                    except msgspec.DecodeError as error:
+                        raise ClientError(f"Offset {record.offset} of {partition} is invalid: {error}") from error
+                    self.done[partitions[key]] = OffsetRanges(ranges)
+
+    def save_progress(self, producer: Producer, partition: TopicPartition) -> None:
+        if not self._has_progress_topic:
+            replicas = min(3, len(self.client.view().nodes))
+            try:
+                create_topic(self.client, NewTopic(PROGRESS_TOPIC, 1, replicas, configs=_PROGRESS_CONFIGS))
+            except RefusedError as error:
+                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
+                    raise
+            self._has_progress_topic = True
+        done = self.done[partition]
+        done.add(0, self.offsets[partition].start)  # The ranges of deleted letters merge into one.
+        record = NewRecord(self._key(partition), msgspec.json.encode(done.ranges))
+        for outcome in producer.write(self.client, PROGRESS_TOPIC, [record]):
+            if isinstance(outcome, ClientError):
+                raise outcome
+
+
+def _topic_id(client: Client, name: str) -> str:
+    request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
+
+    def attempt() -> str:
+        (topic,) = client.ask(request, MetadataResponse).topics
+        if topic.error_code:
+            raise UnreachableError(f"The topic {name} is not available: {RefusedError(topic.error_code)}")
+        return uuid_to_string(topic.topic_id)
+
+    return client.retry(attempt)
+
+
+def log_ranges(client: Client, topic: str) -> dict[TopicPartition, range]:
+    """Returns the offsets of all partitions. A missing topic has none."""
+    partitions = sorted(leaders(client, [topic]))
+    starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
+    return {each: range(starts[each], ends[each]) for each in partitions}
+
+
+def read_records(client: Client, partition: TopicPartition, offsets: Sequence[int]) -> Iterator[Record]:
+    """Yields the records that the log has at these sorted offsets."""
+    problems: list[str] = []
+    with closing(Reader(client, FetchConfig(max_wait_ms=0), problems.append)) as reader:
+        index, deadline_s = 0, time.monotonic() + READ_TIMEOUT_S
+        while index < len(offsets):
+            reader.add({partition: offsets[index]})
+            for fetched in reader.read(1.0):
+                if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE or fetched.is_at_end:
+                    after = offsets_at(client, [partition], EARLIEST)[partition]
+                    if after <= fetched.start and offsets_at(client, [partition], LATEST)[partition] <= fetched.start:
+                        return
+                elif fetched.error_code:
+                    raise RefusedError(fetched.error_code, None, "read", topic=partition.topic)
+                else:
+                    try:
+                        after = next_offset(fetched)
+                        records = {each.offset: each for batch in batches_of(fetched) for each in batch.records()}
+                    except DecodeError as error:
+                        raise ClientError(f"{partition} cannot be read from offset {fetched.start}: {error}") from error
+                    yield from (records[at] for at in offsets[index : bisect_left(offsets, after)] if at in records)
+                if after > fetched.start:
+                    index, deadline_s = bisect_left(offsets, after), time.monotonic() + READ_TIMEOUT_S
+            if time.monotonic() > deadline_s:
+                raise UnreachableError(f"{partition} cannot be read: {problems[-1] if problems else 'no response'}")

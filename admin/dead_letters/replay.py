@@ -1,0 +1,175 @@
+"""Sends dead letters back to their source topics, at least once.
+
+A replayed record is a new record in its old partition, with its key, value and headers and the present time. The
+progress is saved after each chunk, so only an interrupted run, or two at the same time, can send a letter twice.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from enum import Enum
+from typing import Final, NamedTuple
+
+from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, log_ranges, parse_letter, read_records
+from client.any_group import find_group, positions_of
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.groups import list_all_groups
+from client.producer import NewRecord, Producer
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+
+CHUNK_RECORDS: Final = 200
+CHUNK_BYTES: Final = 8 << 20
+CLOCK_SKEW_MS: Final = 3_600_000
+"""How far ahead a producer's clock may be by default (message.timestamp.after.max.ms)."""
+
+
+class Origin(Enum):
+    ORIGINAL = "original"
+    COPY = "copy"
+    """The letter's copy of key and value. The headers are lost."""
+    DUPLICATE = "duplicate"
+    """Brokers write a letter at least once. The record is sent for the first one."""
+
+
+class ReplayResult(NamedTuple):
+    letter: DeadLetter
+    origin: Origin | None
+    error: str | None = None
+    """The reason why nothing was sent."""
+
+
+class TimeRange(NamedTuple):
+    """The times at which letters were written. `until_ms` is exclusive."""
+
+    since_ms: int | None = None
+    until_ms: int | None = None
+
+    def has(self, timestamp_ms: int) -> bool:
+        is_early = self.since_ms is not None and timestamp_ms < self.since_ms
+        return not is_early and (self.until_ms is None or timestamp_ms < self.until_ms)
+
+
+class Replay:
+    def __init__(self, queue: DeadLetterQueue, times: TimeRange = TimeRange(), *, is_dry_run: bool = False) -> None:  # noqa: B008
+        self._queue = queue
+        self._client = queue.client
+        self._times = times
+        self._is_dry_run = is_dry_run
+        self._producer = Producer()
+        self._sources: dict[str, dict[TopicPartition, range]] = {}
+        self._sent: set[tuple[TopicPartition, int, int]] = set()
+
+    def pending(self) -> Iterator[DeadLetter]:
+        """Yields the letters in the range of time that have not been replayed."""
+        queue = self._queue
+        for partition, offsets in queue.offsets.items():
+            done = queue.done[partition]
+            for gap in list(done.gaps(offsets.start, offsets.stop)):
+                unread = gap.start
+                for record in read_records(self._client, partition, gap):
+                    letter = parse_letter(queue.group, partition, record)
+                    # Offsets without a letter count as done, so that the stored ranges stay few.
+                    if (end := record.offset + (letter is None)) > unread:
+                        done.add(unread, end)
+                    unread = record.offset + 1
+                    if letter is not None and self._times.has(record.timestamp):
+                        yield letter
+
+    def run(self) -> Iterator[ReplayResult]:
+        """Raises ClientError if a topic cannot be read, or the progress cannot be saved."""
+        is_first = True
+        for letters in _chunks(self.pending()):
+            partition = letters[0].partition
+            if is_first and not self._is_dry_run:
+                self._queue.save_progress(self._producer, partition)  # A missing ACL must show before anything is sent.
+            is_first = False
+            by_source: defaultdict[TopicPartition, list[DeadLetter]] = defaultdict(list)
+            for letter in letters:
+                by_source[letter.source].append(letter)
+            for source, of_source in by_source.items():
+                results = self._send(source, of_source)
+                sent = [each.letter.record.offset for each in results if each.error is None]
+                if sent and not self._is_dry_run:
+                    for offset in sent:
+                        self._queue.done[partition].add(offset, offset + 1)
+                    self._queue.save_progress(self._producer, partition)
+                yield from results
+
+    def _send(self, source: TopicPartition, letters: Sequence[DeadLetter]) -> list[ReplayResult]:
+        if source.topic not in self._sources:
+            self._sources[source.topic] = log_ranges(self._client, source.topic)
+        offsets = self._sources[source.topic].get(source)
+        if offsets is None:
+            return [ReplayResult(each, None, f"{source} does not exist") for each in letters]
+        wanted = sorted({each.source_offset for each in letters if each.source_offset in offsets})
+        originals = {record.offset: record for record in read_records(self._client, source, wanted)}
+        chosen = [_choose(letter, originals.get(letter.source_offset)) for letter in letters]
+        identities = [(source, each.source_offset, hash((each.record.key, each.record.value))) for each in letters]
+        new = {
+            identity: record
+            for identity, (_, record) in zip(identities, chosen, strict=True)
+            if record is not None and identity not in self._sent
+        }
+        errors = {}
+        if new and not self._is_dry_run:
+            outcomes = zip(new, self._producer.write(self._client, source.topic, list(new.values())), strict=True)
+            errors = {identity: str(outcome) for identity, outcome in outcomes if isinstance(outcome, ClientError)}
+        results = []
+        for letter, identity, (origin, _) in zip(letters, identities, chosen, strict=True):
+            if origin is None:
+                why = f" ({letter.value_missing.rstrip('.').lower()})" if letter.value_missing else ""
+                results.append(ReplayResult(letter, None, f"the original is gone, and the letter has no copy{why}"))
+            elif identity in errors:
+                results.append(ReplayResult(letter, origin, errors[identity]))
+            else:
+                results.append(ReplayResult(letter, Origin.DUPLICATE if identity in self._sent else origin))
+                self._sent.add(identity)
+        return results
+
+
+def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
+    """After a truncation, or in a topic that was created again, another record may have the letter's offset."""
+    copy, partition = letter.record, letter.source.partition
+    if original is not None:
+        is_same = (original.key, original.value) == (copy.key, copy.value)
+        if is_same if letter.has_copy else original.timestamp <= copy.timestamp + CLOCK_SKEW_MS:
+            return Origin.ORIGINAL, NewRecord(original.key, original.value, partition, original.headers)
+    return (Origin.COPY, NewRecord(copy.key, copy.value, partition)) if letter.has_copy else (None, None)
+
+
+def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:
+    """All letters of a chunk are from one partition."""
+    chunk: list[DeadLetter] = []
+    size = 0
+    for letter in letters:
+        if chunk and (len(chunk) >= CHUNK_RECORDS or size >= CHUNK_BYTES or letter.partition != chunk[0].partition):
+            yield chunk
+            chunk, size = [], 0
+        chunk.append(letter)
+        size += len(letter.record.value or b"")
+    if chunk:
+        yield chunk
+
+
+def other_readers(client: Client, group: str, topics: Collection[str]) -> list[str]:
+    """Returns the other groups that read any of the topics. Groups that the user may not describe are left out."""
+    readers = []
+    for listing in list_all_groups(client):
+        if listing.id == group:
+            continue
+        try:
+            read = {each.topic for each in positions_of(client, listing.id, listing.type)}
+            found = find_group(client, listing.id) if read.isdisjoint(topics) and listing.state != "Empty" else None
+        except RefusedError as error:
+            if error.code not in (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.GROUP_ID_NOT_FOUND):
+                raise
+            continue
+        for member in () if found is None else found.members:
+            read.update(member.subscribed, (each.topic for each in member.assignment))
+        if not read.isdisjoint(topics):
+            readers.append(listing.id)
+    return readers

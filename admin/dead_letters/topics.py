@@ -1,0 +1,82 @@
+"""Finds the dead letter topics of share groups, and checks whether they can work."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from client.client import Client
+from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, describe_configs
+from client.errors import RefusedError
+from client.features import describe_features
+from client.offsets import leaders
+from config.dead_letters import AUTO_CREATE, DEAD_LETTERS_VERSION, ENABLE, PREFIX, TOPIC_NAME, problem_with_topic
+from protocol.features import SHARE_VERSION
+
+_POLICY = "cleanup.policy"
+
+
+class DeadLetterTopic(msgspec.Struct, kw_only=True):
+    topic: str
+    obstacle: str | None = None
+    """The reason why records are archived without being written to the topic."""
+    has_leaders: bool = True
+    refusal: str | None = None
+    """The reason why the topic could not be checked."""
+    is_compacted: bool = False
+
+    @property
+    def problem(self) -> str | None:
+        """The reason why all or some dead letters are lost."""
+        if self.obstacle is None and self.is_compacted:
+            return (
+                f"topic {self.topic} has {_POLICY}=compact, so it refuses dead letters without a key and keeps only "
+                "the last one of each key"
+            )
+        return self.obstacle
+
+
+def topics_of_groups(client: Client, groups: Collection[str]) -> dict[str, str]:
+    """Returns the names of the dead letter topics, for the groups that have one."""
+    described = describe_configs(client, [Resource(GROUP, each) for each in groups], keys=[TOPIC_NAME])
+    return {group.name: name for group, entries in described.items() if (name := _values(entries).get(TOPIC_NAME))}
+
+
+def check_topic(client: Client, name: str) -> DeadLetterTopic:
+    try:
+        return _check_topic(client, name)
+    except RefusedError as error:
+        return DeadLetterTopic(topic=name, refusal=str(error))
+
+
+def _check_topic(client: Client, name: str) -> DeadLetterTopic:
+    feature = describe_features(client).get(SHARE_VERSION)
+    level = 0 if feature is None else feature.level
+    if level < DEAD_LETTERS_VERSION:
+        return DeadLetterTopic(topic=name, obstacle=f"{SHARE_VERSION} is {level}, and they need {DEAD_LETTERS_VERSION}")
+    of_broker = _describe(client, Resource(BROKER, str(min(client.view().nodes))), PREFIX, AUTO_CREATE)
+    prefix, may_create = of_broker.get(PREFIX) or "", _is_true(of_broker.get(AUTO_CREATE))
+    if obstacle := problem_with_topic(name, prefix, may_create=True, is_enabled=True):
+        return DeadLetterTopic(topic=name, obstacle=obstacle)
+    partitions = leaders(client, [name])
+    of_topic = _describe(client, Resource(TOPIC, name), ENABLE, _POLICY) if partitions else {}
+    is_enabled = _is_true(of_topic.get(ENABLE)) if partitions else None
+    return DeadLetterTopic(
+        topic=name,
+        obstacle=problem_with_topic(name, prefix, may_create=may_create, is_enabled=is_enabled),
+        has_leaders=None not in partitions.values(),
+        is_compacted="compact" in (of_topic.get(_POLICY) or ""),
+    )
+
+
+def _describe(client: Client, resource: Resource, *keys: str) -> dict[str, str | None]:
+    return _values(describe_configs(client, [resource], keys=keys)[resource])
+
+
+def _values(entries: list[Entry]) -> dict[str, str | None]:
+    return {each.name: each.value for each in entries}
+
+
+def _is_true(value: str | None) -> bool:
+    return (value or "").strip().lower() == "true"

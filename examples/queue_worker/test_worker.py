@@ -1,0 +1,59 @@
+"""The broker of these tests is the fixture `kafka`; it comes with Barnabas."""
+
+from collections.abc import Iterator
+from threading import Event, Thread
+
+import pytest
+from worker import Worker
+
+from barnabas.testing import Broker
+
+SETTINGS = {
+    "share.auto.offset.reset": "earliest",
+    "share.delivery.count.limit": "3",
+    "barnabas.share.strict.limit": "true",
+    "barnabas.share.backoff.ms": "20",
+    "errors.deadletterqueue.topic.name": "dlq.jobs",
+    "errors.deadletterqueue.copy.record.enable": "true",
+}
+
+
+@pytest.fixture(autouse=True)
+def attempts(kafka: Broker) -> Iterator[list[str]]:
+    """Runs a worker, and returns the names of the jobs that it has started. Each job says how often it fails."""
+    kafka.create_topic("jobs")
+    kafka.create_topic("dlq.jobs", config={"errors.deadletterqueue.group.enable": "true"})
+    kafka.configure_group("workers", SETTINGS)
+    started: list[str] = []
+
+    def handle(job: dict) -> None:
+        started.append(job["name"])
+        if started.count(job["name"]) <= job["failures"]:
+            raise ConnectionError("the database is down")
+
+    stop = Event()
+    running = Thread(target=Worker(kafka.bootstrap_servers, handle).run, args=(stop,))
+    running.start()
+    yield started
+    stop.set()
+    running.join()
+
+
+def test_retries_a_job_until_it_succeeds(kafka: Broker, attempts: list[str]) -> None:
+    kafka.produce("jobs", '{"name": "resize", "failures": 2}')
+    kafka.wait_until_consumed("jobs", group="workers", timeout=30)
+    assert attempts == ["resize"] * 3
+    assert kafka.records("dlq.jobs") == []
+
+
+def test_gives_a_job_up_at_the_delivery_limit(kafka: Broker, attempts: list[str]) -> None:
+    kafka.produce("jobs", '{"name": "upload", "failures": 99}')
+    [letter] = kafka.wait_for_records("dlq.jobs", timeout=30)
+    assert attempts == ["upload"] * 3
+    assert letter.value == b'{"name": "upload", "failures": 99}'
+
+
+def test_rejects_an_invalid_job_at_once(kafka: Broker, attempts: list[str]) -> None:
+    kafka.produce("jobs", "not JSON")
+    [letter] = kafka.wait_for_records("dlq.jobs", timeout=30)
+    assert (letter.value, attempts) == (b"not JSON", [])
