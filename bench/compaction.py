@@ -21,7 +21,7 @@ from pathlib import Path
 from protocol.records.builder import COVERED, seal
 from protocol.records.compression import CompressionType, compress
 from protocol.records.record import encode_record
-from storage.compaction import compiled_map
+from storage.compaction import key_map
 from storage.compaction.compact import compact
 from storage.compaction.job import CompactionJob, CompactionResult, Replacement, SourceSegment
 from storage.compaction.throttle import Throttle
@@ -159,7 +159,7 @@ def main() -> int:
     parser.add_argument("--directory", help="where to write the logs; a temporary one by default")
     arguments = parser.parse_args()
     if arguments.pure:
-        compiled_map._native = None  # type: ignore[assignment]
+        key_map._native = None  # type: ignore[assignment]
     codec = CompressionType[arguments.compression.upper()]
     sys.stdout.write("record  distinct  passes       MB/s  for map   CPU s/GB     left\n")
     for record_bytes in arguments.record:

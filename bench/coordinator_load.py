@@ -26,8 +26,8 @@ from typing import Any, Final, NamedTuple
 from bench.in_process import Turns, created_topic, started_node
 from broker.coordinator.groups.offset_records import offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata
-from broker.coordinator.runtime.batches import batches_of
 from broker.coordinator.runtime.shard import TransactionContext
+from broker.coordinator.runtime.shard_context import batches_of
 from broker.coordinator.transactions.records import record_of
 from broker.coordinator.transactions.transaction import Transaction, TransactionState
 from broker.node.node import Node

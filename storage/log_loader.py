@@ -1,7 +1,7 @@
 """Loads a log: cleans up its directory, opens the segments, and runs log recovery after an unclean shutdown.
 
 In order: interrupted operations are finished or undone (leftovers.py); segments with offsets too far apart are split
-(overflow.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
+(leftovers.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
 segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log ends, and
 the rest is deleted. Finally, leader epochs and producer state are brought to the log's end.
 

@@ -39,7 +39,6 @@ from broker.controller import (
     topics,
 )
 from broker.controller import alter_partition as partition_reports
-from broker.controller.activation import activation_records
 from broker.controller.broker_sessions import BrokerSessions
 from broker.controller.event_queue import ControllerEventQueue, Steps
 from broker.controller.metadata_quorum import MetadataQuorum
@@ -58,14 +57,14 @@ from broker.environment.time_slicing import slices
 from broker.metadata.bootstrap import BootstrapMetadata
 from broker.metadata.delta import ConfigFilter, MetadataDelta
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
+from broker.metadata.image import CLUSTER_DEFAULT, EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.unsupported import UnsupportedMetadataError, activation_problems
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
 from protocol.errors import ApiError, ErrorCode
-from protocol.features import supported_features
+from protocol.features import ELIGIBLE_LEADER_REPLICAS_VERSION, supported_features
 from protocol.ids import Uuid
 from protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest
@@ -87,6 +86,7 @@ from protocol.messages.list_partition_reassignments import ListPartitionReassign
 from protocol.messages.unregister_broker import UnregisterBrokerRequest
 from protocol.messages.unregister_controller import UnregisterControllerRequest
 from protocol.messages.update_features import UpdateFeaturesRequest
+from protocol.metadata.configs import ConfigRecord
 from protocol.metadata.log import (
     AbortTransactionRecord,
     BeginTransactionRecord,
@@ -108,6 +108,8 @@ Handler: TypeAlias = (
 
 RECORDS_AT_ONCE: Final = 500
 """The batch size for the records of a non-atomic result."""
+
+_FAILOVER = "the controller that began it is gone"
 
 
 class ControllerRequestContext(NamedTuple):
@@ -456,3 +458,41 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
     ),
     ListPartitionReassignmentsRequest: lambda c, request, _: c._list_reassignments(request),
 }
+
+
+def activation_records(
+    image: MetadataImage, *, has_open_transaction: bool, bootstrap: BootstrapMetadata, min_insync_replicas: str
+) -> Sequence[VersionedRecord]:
+    """Returns the first records of a new active controller, which must be appended as one batch.
+
+    An empty log (one without a metadata.version) gets the bootstrap records. They are in a metadata transaction if
+    the level supports that, so that no node ever publishes half of them. A transaction that a predecessor left open
+    is aborted.
+
+    Counterpart: ActivationRecordsGenerator (KIP-778, KIP-868).
+    """
+    records: list[VersionedRecord] = []
+    if has_open_transaction:
+        records.append((AbortTransactionRecord(reason=_FAILOVER), 0))
+    if image.features.metadata_version_level is not None:
+        return records
+    in_transaction = bootstrap.metadata_version.is_metadata_transaction_supported
+    if in_transaction:
+        records.append((BeginTransactionRecord(name="Bootstrap records"), 0))
+    records += bootstrap.records
+    if bootstrap.level(ELIGIBLE_LEADER_REPLICAS_VERSION) > 0:
+        # The ELR depends on this value, so it must not come from each node's own properties.
+        records.append(
+            (
+                ConfigRecord(
+                    resource_type=CLUSTER_DEFAULT.type,
+                    resource_name=CLUSTER_DEFAULT.name,
+                    name=MIN_INSYNC_REPLICAS,
+                    value=min_insync_replicas,
+                ),
+                0,
+            )
+        )
+    if in_transaction:
+        records.append((EndTransactionRecord(), 0))
+    return records

@@ -4,7 +4,7 @@
       layout.py          its files, and leftovers
       segment.py         one segment: chain.py finds its batches, contents.py decodes them, indexes.py verifies its
                          indexes
-      producer_files.py  producer snapshots and transaction indexes; producers.py replays the batches for them
+      producers.py       the replay of batches, to check producer snapshots and transaction indexes
       epochs.py          the leader epoch checkpoint
     directory.py       a log directory with its checkpoints, and all directories of one node
     findings.py        the results; remedies.py has the advice

@@ -13,8 +13,8 @@ from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from storage import offset_index, time_index, transaction_index
 from storage.compaction.chunks import SegmentChunk, corrupt, read_chunks
-from storage.compaction.compiled_map import new_key_map
 from storage.compaction.job import CompactionJob, CompactionResult, CompactionStats, Replacement, SourceSegment
+from storage.compaction.key_map import new_key_map
 from storage.compaction.output import CleanedSegment
 from storage.compaction.record_filter import RecordFilter, in_current_format
 from storage.compaction.throttle import Throttle

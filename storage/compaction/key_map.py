@@ -6,7 +6,7 @@ It is an open-addressing table in one flat buffer. Two keys with the same hash w
 bits and a secret per map, a collision neither occurs nor can be forced. The map fills up at the same record as Kafka's
 SkimpyOffsetMap of the same size.
 
-This version is pure Python. compiled_map.py has an equivalent one, which is used if the C extension is available.
+KeyMap is pure Python. The equivalent CompiledKeyMap is used if the C extension is available.
 """
 
 from __future__ import annotations
@@ -27,6 +27,8 @@ from protocol.records.batch import (
     int64,
 )
 from protocol.records.builder import COVERED, PREFIX
+from protocol.records.crc import crc32c
+from protocol.records.native import native as _native
 from protocol.records.record import NO_TIMESTAMP, decode_records_pure
 from protocol.wire import Buffer, decode_varint, decode_varlong, encode_varint
 from storage.compaction.output import CleanedSegment
@@ -35,6 +37,8 @@ ENTRY_BYTES: Final = 24
 _HASH_BYTES: Final = 16
 _NO_HASH: Final = bytes(_HASH_BYTES)
 _OFFSET: Final = Struct("<q")
+
+_HEADER_BYTES: Final = 64
 
 
 class FilterRules(NamedTuple):
@@ -251,3 +255,47 @@ def _new_batch(batch: RecordBatch, records: list[_DecodedRecord], new_horizon_ms
     length_in_header = HEADER_BYTES - LOG_OVERHEAD_BYTES + len(payload)
     prefix = PREFIX.pack(batch.base_offset, length_in_header, batch.partition_leader_epoch, batch.magic, 0)
     return prefix + covered + payload
+
+
+class CompiledKeyMap(KeyMap):
+    """KeyMap with compiled loops (protocol/records/_compaction.h). The pure Python version documents the behavior."""
+
+    def _make_table(self, slots: int, size_max: int) -> None:
+        self._map = memoryview(zeros(_HEADER_BYTES + slots * ENTRY_BYTES))
+        _native.new_key_map(self._map, os.urandom(16), slots, size_max)
+
+    @property
+    def size(self) -> int:
+        return _native.key_map_size(self._map)
+
+    def put_records(self, batch: RecordBatch, records: Buffer, first_offset: int) -> tuple[bool, int]:
+        put = _native.map_records(self._map, batch.buffer[:HEADER_BYTES], records, first_offset)
+        # The pure one fails on malformed records too, and says why.
+        return super().put_records(batch, records, first_offset) if put is None else put
+
+    def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
+        return _native.map_batches(self._map, chunk, position, first_offset, crc32c)
+
+    def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
+        filtered = _native.filter_records(self._map, batch.buffer[:HEADER_BYTES], records, rules)
+        return super().filter_records(batch, records, rules) if filtered is None else FilterResult(*filtered)
+
+    def filter_batches(
+        self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
+    ) -> tuple[int, int, int, int]:
+        records_read = records_kept = without_key = 0
+        while True:
+            position, lacks_room, size, count, read, kept, keyless = _native.filter_batches(
+                self._map, chunk, position, rules, last_offsets, target.room(), target.places(), crc32c
+            )
+            target.filled(size, count)
+            records_read += read
+            records_kept += kept
+            without_key += keyless
+            if not lacks_room or not target.flush():
+                return position, records_read, records_kept, without_key
+
+
+def new_key_map(map_bytes: int, load_factor: float, offsets_max: int) -> KeyMap:
+    kind = CompiledKeyMap if hasattr(_native, "filter_batches") else KeyMap
+    return kind(map_bytes, load_factor, offsets_max)

@@ -2,7 +2,7 @@
 
     cluster ─ cluster_reader.py ─→ Snapshot ─┐ brokers.py    ┌─→ changes ── session.py ────────→ ZooKeeper
                                              ├─ topics.py ───┤
-    ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ admin_requests.py ─→ cluster
+    ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ bridge.py ─→ cluster
                                                elections.py, all of them pure
 
 All of a bridge's state is in the cluster or in ZooKeeper, so it can stop at any moment and another one continues.

@@ -3,7 +3,7 @@
 The result is an ordinary KRaft cluster. ZooKeeper holds only its id and addresses, and every node has a copy.
 
     before the node   serving.py ─── disk.py, connection.py ─→ starting.py (pure): found, join, wait or refuse
-                                  └─ settings.py, address.py: roles, the controller's listener
+                                  └─ settings.py: roles, the controller's listener
     beside the node   roster_sync.py ─ connection.py ─→ running.py (pure): keep the roster, stand aside, stop
                                   │                                        or continue alone
                                   ├─ auto_voters.py: the leader chooses the voters

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.api.handlers.transaction_requests import error_for
+from broker.api.handlers.errors import error_for
 from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC

@@ -13,7 +13,7 @@ from collections.abc import Coroutine
 from typing import Any, Final
 
 from broker.api.handlers.context import RequestContext
-from broker.api.handlers.transaction_requests import error_for
+from broker.api.handlers.errors import error_for
 from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply

@@ -20,7 +20,7 @@ from protocol.errors import DecodeError
 from protocol.records.batch import RecordBatch, read_batch
 from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
-from protocol.wire import Buffer
+from protocol.schema import Buffer
 from storage.transaction_index import AbortedTransaction
 
 LatestRecord: TypeAlias = tuple[int, int, bytes | None]

@@ -1,6 +1,6 @@
 """Loads a shard: replays the log of its partition from start to end, in slices, so that other tasks run in between.
 
-Of a compacted log, only the last record of each key is replayed, as far as it can be told (latest_records.py). Records
+Of a compacted log, only the last record of each key is replayed, as far as it can be told (`LatestRecords`). Records
 of a type that this node does not know are skipped, with one line in the node's own log, and stay where they are.
 Anything else that cannot be decoded makes the load fail, because a coordinator with part of its state would be worse
 than none. Kafka's counterpart: CoordinatorLoaderImpl.

@@ -6,12 +6,12 @@ key. Counterparts: ShareGroupOffset, ShareCoordinatorRecordHelpers.
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterable
 from typing import Any
 
 import msgspec
 
-from broker.coordinator.share_state.batch_combiner import combine_batches
 from broker.coordinator.share_state.values import NO_COUNT, NO_START_OFFSET, SharePartitionKey, StateBatch
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.share import ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue
@@ -115,3 +115,37 @@ def update_record(key: SharePartitionKey, change: StoredState) -> CoordinatorRec
 def tombstone(key: SharePartitionKey) -> CoordinatorRecord:
     recorded = ShareSnapshotKey(group_id=key.group_id, topic_id=key.topic_id, partition=key.partition)
     return CoordinatorRecord(recorded, None, 0)
+
+
+def combine_batches(batches: Iterable[StateBatch], start_offset: int) -> list[StateBatch]:
+    """Combines batches that may overlap into the fewest disjoint ones, in order, from `start_offset` on.
+
+    Where batches overlap, the higher delivery count wins, and then the higher state. So the order of the batches
+    does not matter. Counterpart: PersisterStateBatchCombiner.
+    """
+    coming = sorted((each for each in batches if each.last_offset >= start_offset), reverse=True)
+    begun: list[tuple[int, int, int]] = []  # a heap with the winner on top: -count, -state, last offset
+    result: list[StateBatch] = []
+    offset = start_offset
+    while coming or begun:
+        if not begun:
+            offset = max(offset, coming[-1].first_offset)
+        while coming and coming[-1].first_offset <= offset:
+            batch = coming.pop()
+            heapq.heappush(begun, (-batch.delivery_count, -batch.delivery_state, batch.last_offset))
+        while begun and begun[0][2] < offset:
+            heapq.heappop(begun)
+        if begun:
+            count, state, last_offset = begun[0]
+            if coming:
+                last_offset = min(last_offset, coming[-1].first_offset - 1)
+            _append(result, StateBatch(offset, last_offset, -state, -count))
+            offset = last_offset + 1
+    return result
+
+
+def _append(batches: list[StateBatch], batch: StateBatch) -> None:
+    if batches and batches[-1].last_offset + 1 == batch.first_offset and batches[-1][2:] == batch[2:]:
+        batches[-1] = batches[-1]._replace(last_offset=batch.last_offset)
+    else:
+        batches.append(batch)

@@ -19,18 +19,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from enum import Enum
 from typing import TYPE_CHECKING, Final, Protocol
 
 from broker.coordinator.runtime.results import Answer
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
-from broker.coordinator.transactions.marker_requests import (
-    MarkerEntry,
-    MarkerStatus,
-    errors_of,
-    marker_status,
-    request_of,
-)
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import group_by, slices
@@ -39,7 +33,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
 from protocol.errors import ErrorCode
-from protocol.ids import TopicPartition
+from protocol.ids import TopicPartition, by_topic
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 from protocol.schema import UnsupportedVersionError
 
@@ -52,6 +46,76 @@ RETRY_S: Final = 0.1
 PARTITIONS_OF_REQUEST: Final = 1000
 ENTRIES_OF_REQUEST: Final = 200
 NO_LEADER: Final = -1
+
+
+class MarkerStatus(Enum):
+    WRITTEN = "written"
+    """The marker is written, or need not be, because the partition cannot have records of the transaction."""
+    RETRY = "retry"
+    REFUSED = "refused"
+    """The partition knows a later epoch of the producer or of the coordinator."""
+
+
+_STATUS_BY_ERROR: Final = {
+    ErrorCode.NONE: MarkerStatus.WRITTEN,
+    ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT: MarkerStatus.WRITTEN,
+    ErrorCode.UNSUPPORTED_VERSION: MarkerStatus.WRITTEN,
+    ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
+    ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
+}
+
+
+def marker_status(error: ErrorCode) -> MarkerStatus:
+    """Classifies an error. Unexpected errors, which are fatal in Kafka, are retried here."""
+    return _STATUS_BY_ERROR.get(error, MarkerStatus.RETRY)
+
+
+class MarkerEntry:
+    """The marker of one transaction for the partitions that one broker leads, in order. `coordinator_epoch` is that of
+    the request in which it was last sent."""
+
+    __slots__ = ("coordinator_epoch", "partitions", "pending")
+
+    def __init__(self, pending: PendingMarkers, partitions: Sequence[TopicPartition]) -> None:
+        self.pending = pending
+        self.partitions = partitions
+        self.coordinator_epoch = -1
+
+
+def request_of(entries: Iterable[MarkerEntry]) -> WriteTxnMarkersRequest:
+    return WriteTxnMarkersRequest(
+        markers=[
+            WriteTxnMarkersRequest.WritableTxnMarker(
+                producer_id=entry.pending.producer_id,
+                producer_epoch=entry.pending.epoch,
+                transaction_result=entry.pending.is_commit,
+                topics=[
+                    WriteTxnMarkersRequest.WritableTxnMarkerTopic(name=topic, partition_indexes=partitions)
+                    for topic, partitions in by_topic(entry.partitions).items()
+                ],
+                coordinator_epoch=entry.coordinator_epoch,
+                transaction_version=entry.pending.transaction_version,
+            )
+            for entry in entries
+        ]
+    )
+
+
+def errors_of(response: WriteTxnMarkersResponse) -> dict[tuple[int, TopicPartition], ErrorCode]:
+    """Returns the errors by producer id and partition. A producer has one transaction at a time."""
+    return {
+        (marker.producer_id, TopicPartition(topic.name, partition.partition_index)): _code(partition.error_code)
+        for marker in response.markers
+        for topic in marker.topics
+        for partition in topic.partitions
+    }
+
+
+def _code(number: int) -> ErrorCode:
+    try:
+        return ErrorCode(number)
+    except ValueError:
+        return ErrorCode.UNKNOWN_SERVER_ERROR
 
 
 class LocalMarkers(Protocol):

@@ -11,7 +11,6 @@ from typing import Final
 
 from broker.replication.partition import FollowerState, Partition
 
-LEADER_SELECTOR: Final = "org.apache.kafka.common.replica.LeaderSelector"
 RACK_AWARE_SELECTOR: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 RackOf = Callable[[int], str | None]

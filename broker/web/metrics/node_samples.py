@@ -1,36 +1,72 @@
 """Collects the samples of a scrape from a running node's counters and state.
 
-This module defines the order of collection and has the process and broker metrics; the other `*_samples.py` have the
-rest. A controller-only node reports just its process, the quorum, the cluster and its requests. Counterpart: Apache
-Kafka's MBeans; kafka_exporter.
+This module defines the order of collection; the other `*_samples.py` have the larger groups of metrics. A
+controller-only node reports just its process, the quorum, the cluster and its requests. Counterpart: Apache Kafka's
+MBeans; kafka_exporter.
 """
 
 from __future__ import annotations
 
+import asyncio
 import platform
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Final
 
 from prometheus_client.process_collector import ProcessCollector
 
 from barnabas import KAFKA_VERSION, __version__
 from broker.api.handlers.list_offsets import EARLIEST
-from broker.environment.environment import Environment, disk_bytes, thread_cpu_s
+from broker.environment.environment import Environment, Executor, disk_bytes, thread_cpu_s
+from broker.security.quotas.client_quotas import Quota
 from broker.web.http import HttpServer
 from broker.web.metrics.aliases import USUAL, metric_aliases
-from broker.web.metrics.cleaner_samples import cleaner_samples
-from broker.web.metrics.client_samples import authorizer_samples, pushed_blocks, quota_samples
 from broker.web.metrics.coordinator_samples import group_samples, transaction_samples
-from broker.web.metrics.disk_space import DiskSpace, Space
 from broker.web.metrics.end_offsets import EndOffsets
-from broker.web.metrics.page import Samples, Slices, add_histogram
+from broker.web.metrics.page import Samples, Slices, add_histogram, labels_text, text_of
 from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samples, replica_samples, topic_samples
-from broker.web.metrics.quorum_samples import quorum_samples
 from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.request_samples import connection_samples, request_samples
+from config.authorizer import CLASS, STANDARD
+from storage.directory import LogDirectories
 
 if TYPE_CHECKING:
     from broker.node.node import Node
+    from broker.replication.compaction.log_cleaner import LogCleaner
+    from broker.telemetry.pushed_metrics import PushedMetrics
+
+_RATES: Final = (("produce", "byte_rate"), ("fetch", "byte_rate"), ("request", "request_time"))
+
+PATIENCE_S: Final = 1.0
+
+Space = tuple[int, int]
+"""(total, usable), in bytes."""
+
+
+class DiskSpace:
+    """The free space of the log directories, queried off the event loop so that a hung disk blocks nothing."""
+
+    def __init__(self, directories: LogDirectories, executor: Executor) -> None:
+        self._directories = directories
+        self._executor = executor
+        self._pending: dict[str, asyncio.Future[Space]] = {}
+
+    async def of(self, paths: Iterable[str]) -> dict[str, Space]:
+        """Returns the space of the directories whose disks respond. A disk with a pending query is not queried
+        again."""
+        for path in paths:
+            requested = self._pending.get(path)
+            if requested is None or requested.done():
+                lane = self._executor.lane(f"{path}:space")
+                self._pending[path] = lane.run(self._directories.disk_usage, path)
+        if self._pending:
+            await asyncio.wait(self._pending.values(), timeout=PATIENCE_S)
+        completed = {
+            path: requested
+            for path, requested in self._pending.items()
+            if requested.done() and not requested.cancelled()
+        }
+        return {path: requested.result() for path, requested in completed.items() if requested.exception() is None}
 
 
 class NodeSamples:
@@ -136,3 +172,116 @@ class NodeSamples:
             f"{prefix}last_applied_record_lag_ms", max(0, self._clock.wall_ms() - provenance.append_timestamp_ms)
         )
         samples.add(f"{prefix}metadata_apply_error_count", node.has_fault)
+
+
+def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Samples, now_ms: int) -> None:
+    """Samples of compaction. Counterpart: the MBeans of LogCleaner and LogCleanerManager."""
+    if not cleaner.is_running:
+        return
+    counts = dict.fromkeys(directories, 0)
+    sizes = dict(counts)
+    for replica, cleanable in cleaner.uncleanable.items():
+        path = replica.log.log_dir
+        counts[path] += 1
+        sizes[path] += 0 if cleanable is None else cleanable.dirty_bytes
+    stats = cleaner.stats
+    manager, threads = "kafka_log_logcleanermanager_", "kafka_log_logcleaner_"
+    for path, count in counts.items():
+        samples.add(f"{manager}uncleanable_partitions_count", count, path)
+        samples.add(f"{manager}uncleanable_bytes", sizes[path], path)
+    samples.add(f"{manager}max_dirty_percent", int(100 * stats.dirty_ratio))
+    samples.add(f"{manager}time_since_last_run_ms", max(0, now_ms - stats.last_inspection_ms))
+    samples.add(f"{threads}max_clean_time_secs", int(stats.longest_s))
+    samples.add(f"{threads}max_compaction_delay_secs", stats.delay_ms // 1000)
+    samples.add(f"{threads}cleaner_recopy_percent", int(100 * stats.recopied_ratio))
+    samples.add(f"{threads}max_buffer_utilization_percent", int(100 * stats.map_utilization))
+    samples.add(f"{threads}deadthreadcount", cleaner.dead_compactors)
+
+
+def authorizer_samples(node: Node, samples: Samples, earlier: ScrapeHistory) -> None:
+    """Apache Kafka has one authorizer for each role of a node."""
+    authorizer = node.quorum.authorizer
+    if authorizer is None:
+        return
+    labels = CLASS, STANDARD.rpartition(".")[2], "broker" if node.is_broker else "controller"
+    counts = {"allowed": authorizer.allowed, "denied": authorizer.denied}
+    counts["request"] = sum(counts.values())
+    for name, count in counts.items():
+        rate = earlier.rate(f"authorization {name}", count) * 60
+        samples.add(f"kafka_server_plugins_authorization_{name}_rate_per_minute", rate, *labels)
+    samples.add("kafka_server_plugins_acls_total_count", authorizer.acl_count, *labels)
+
+
+async def quota_samples(node: Node, samples: Samples, slices: Slices) -> None:
+    quotas = node.quorum.quotas
+    for name, rate in _RATES:
+        await _usages(getattr(quotas, name), f"kafka_server_{name}", rate, samples, slices)
+    if quotas.request.is_active:
+        exempt = quotas.exempt.of(quotas.request.now_ms)
+        samples.add("kafka_server_request_exempt_request_time", exempt)
+    prefix = "kafka_server_controllermutation"
+    await _usages(quotas.mutations, prefix, "mutation_rate", samples, slices)
+    now_ms = quotas.mutations.now_ms
+    for share, usage in quotas.mutations.usages():
+        if usage.bucket is not None and usage.limit is not None:
+            samples.add(f"{prefix}_tokens", usage.bucket.tokens(usage.limit, now_ms), *share)
+
+
+async def _usages(quota: Quota, prefix: str, rate: str, samples: Samples, slices: Slices) -> None:
+    now_ms = quota.now_ms
+    for share, usage in quota.usages():
+        samples.add(f"{prefix}_{rate}", usage.rate.of(now_ms), *share)
+        if usage.throttled is not None:
+            samples.add(f"{prefix}_throttle_time", usage.throttled.of(now_ms), *share)
+        await slices.pause()
+
+
+async def pushed_blocks(metrics: PushedMetrics, slices: Slices) -> list[bytes]:
+    """Renders the pushed metrics in blocks, under the names that the clients chose."""
+    lines: defaultdict[str, list[str]] = defaultdict(list)
+    counters: dict[str, bool] = {}
+    for series, value, is_counter in metrics:
+        names, values = zip(*series.labels, strict=True)
+        lines[series.name].append(f"{series.name}{labels_text(names, values)} {text_of(value)}\n")
+        counters[series.name] = counters.get(series.name, True) and is_counter
+        await slices.pause()
+    return [
+        f"# TYPE {name} {'counter' if counters[name] else 'gauge'}\n{''.join(each)}".encode("utf-8", "replace")
+        for name, each in lines.items()
+    ]
+
+
+def quorum_samples(node: Node, samples: Samples, earlier: ScrapeHistory, now_ms: int) -> None:
+    """Metrics of the metadata quorum and the controller, as seen by this node."""
+    raft = node.quorum.raft
+    leader_id = raft.answering_leader_id
+    high_watermark = raft.high_watermark
+    prefix = "kafka_server_raftmetrics_"
+    samples.add(f"{prefix}current_state", 1, raft.state_name)
+    samples.add(f"{prefix}current_leader", -1 if leader_id is None else leader_id)
+    samples.add(f"{prefix}current_vote", raft.voted_id)
+    samples.add(f"{prefix}current_epoch", raft.leader_and_epoch.epoch)
+    samples.add(f"{prefix}high_watermark", -1 if high_watermark is None else high_watermark)
+    samples.add(f"{prefix}log_end_offset", raft.log_end_offset)
+    samples.add(f"{prefix}number_of_voters", len(raft.voters.ids))
+    samples.add(f"{prefix}append_records_rate", earlier.rate("records", raft.appended_records))
+    samples.add(f"{prefix}fetch_records_rate", earlier.rate("fetched records", raft.fetched_records))
+    commits, latency_s = earlier.rate("commits", raft.commits), earlier.rate("latency", raft.commit_latency_s)
+    samples.add(f"{prefix}commit_latency_avg", latency_s / commits * 1000 if commits else float("nan"))
+    latency_max_s = earlier.maximum("latency", raft.commit_latency_max_s)
+    raft.commit_latency_max_s = 0.0
+    samples.add(f"{prefix}commit_latency_max", latency_max_s * 1000 if latency_max_s else float("nan"))
+    traffic, prefix = node.quorum.traffic, "kafka_server_raftchannelmetrics_"
+    samples.add(f"{prefix}incoming_byte_total", traffic.incoming_bytes)
+    samples.add(f"{prefix}outgoing_byte_total", traffic.outgoing_bytes)
+    samples.add(f"{prefix}request_total", traffic.requests)
+    samples.add(f"{prefix}response_total", traffic.responses)
+    prefix = "kafka_controller_kafkacontroller_"
+    samples.add(f"{prefix}activecontrollercount", node.quorum.is_active_controller)
+    samples.add(f"{prefix}metadataerrorcount", node.has_fault)
+    provenance = node.quorum.cache.image.provenance
+    samples.add(f"{prefix}lastappliedrecordoffset", provenance.offset)
+    samples.add(f"{prefix}lastappliedrecordlagms", max(0, now_ms - provenance.append_timestamp_ms))
+    samples.add(f"{prefix}lastcommittedrecordoffset", -1 if high_watermark is None else high_watermark - 1)
+    unclean = node.election_counts.unclean_elections
+    samples.add("kafka_controller_controllerstats_uncleanleaderelections_total", unclean)

@@ -48,8 +48,6 @@ PREVIOUS_STATES: Final = {
     GroupState.DEAD: set(GroupState),
 }
 
-WITH_MEMBERS: Final = frozenset({GroupState.PREPARING_REBALANCE, GroupState.COMPLETING_REBALANCE, GroupState.STABLE})
-
 
 class ClassicGroup:
     __slots__ = (

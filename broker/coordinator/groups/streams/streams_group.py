@@ -7,26 +7,32 @@ Counterpart: StreamsGroup.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple, TypeAlias
 
 from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
 from broker.coordinator.groups.modern.modern_group import FIRST_EPOCH
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
-from broker.coordinator.groups.streams.endpoints import Endpoints
 from broker.coordinator.groups.streams.layout import TopologyLayout, layout_of
-from broker.coordinator.groups.streams.members import StreamsMember, TaskOffsets
+from broker.coordinator.groups.streams.members import Endpoint, StreamsMember, TaskOffsets
 from broker.coordinator.groups.streams.reconciliation import OtherOwners
 from broker.coordinator.groups.streams.records import group_tombstones
 from broker.coordinator.groups.streams.statuses import Status
-from broker.coordinator.groups.streams.tasks import Task, Tasks
-from broker.coordinator.groups.streams.topology import Topology
+from broker.coordinator.groups.streams.tasks import Task, Tasks, by_subtopology
+from broker.coordinator.groups.streams.topology import Topology, inputs_of
+from broker.metadata.image import TopicImage
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.streams_group import StreamsGroupMetadataValue
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
+from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatResponse
 
 NOT_READY: Final = "NotReady"
+
+Entry: TypeAlias = StreamsGroupHeartbeatResponse.EndpointToPartitions
+
+_EPOCHS: Final = 2**31
 
 
 class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
@@ -151,3 +157,63 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
 
 def _held(member: StreamsMember | None) -> frozenset[Task]:
     return frozenset() if member is None else member.assigned.in_any_role | member.revoking.in_any_role
+
+
+class _EntryInputs(NamedTuple):
+    """The values that an entry is made from."""
+
+    endpoint: Endpoint
+    tasks: Tasks
+    metadata_hash: int
+
+
+class Endpoints:
+    """The partitions at each endpoint of an application, by which an instance routes interactive queries to the
+    others.
+
+    The list has an epoch of its own. A member repeats the last one that it has heard, and gets the list again when
+    the two differ. All of this is soft state. Counterpart: EndpointToPartitionsManager.
+    """
+
+    def __init__(self) -> None:
+        self.epoch = 0
+        self._entries: dict[_EntryInputs, Entry] = {}
+
+    def change(self) -> None:
+        self.epoch = (self.epoch + 1) % _EPOCHS
+
+    def restart(self, now_ms: int) -> None:
+        """Members repeat an epoch of the last coordinator. If this one counted from 0 as Kafka does, it could come to
+        the same number with another list."""
+        self.epoch = now_ms % _EPOCHS
+
+    def listed(
+        self, members: Iterable[StreamsMember], topology: Topology, metadata_hash: int, topics: Mapping[str, TopicImage]
+    ) -> list[Entry]:
+        """Every member asks after each change, so the entries of unchanged members are used again."""
+        bases = [
+            _EntryInputs(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None
+        ]
+        self._entries = {basis: self._entries.get(basis) or _entry(basis, topology, topics) for basis in bases}
+        return [self._entries[basis] for basis in bases]
+
+
+def _entry(basis: _EntryInputs, topology: Topology, topics: Mapping[str, TopicImage]) -> Entry:
+    return Entry(
+        user_endpoint=StreamsGroupHeartbeatResponse.Endpoint(host=basis.endpoint.host, port=basis.endpoint.port),
+        active_partitions=_partitions(basis.tasks.active, topology, topics),
+        standby_partitions=_partitions(basis.tasks.standby | basis.tasks.warmup, topology, topics),
+    )
+
+
+def _partitions(
+    tasks: Iterable[Task], topology: Topology, topics: Mapping[str, TopicImage]
+) -> list[StreamsGroupHeartbeatResponse.TopicPartition]:
+    """Returns the partitions that the tasks read. A topic may have fewer than there are tasks, or be deleted."""
+    listed = []
+    for subtopology_id, numbers in by_subtopology(tasks).items():
+        for name in inputs_of(topology.subtopologies[subtopology_id]):
+            count = len(topics[name].partitions) if name in topics else 0
+            if partitions := [number for number in numbers if number < count]:
+                listed.append(StreamsGroupHeartbeatResponse.TopicPartition(topic=name, partitions=partitions))
+    return listed

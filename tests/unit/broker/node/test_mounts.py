@@ -1,6 +1,6 @@
 import pytest
 
-from broker.node.mounts import FSTAB, MOUNTS, missing_mount
+from broker.process.format_command import FSTAB, MOUNTS, missing_mount
 from tests.support.memory_files import MemoryFiles
 
 DISKS = """

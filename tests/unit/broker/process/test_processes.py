@@ -17,8 +17,14 @@ import pytest
 
 from broker.environment import logs
 from broker.process import processes
-from broker.process.process_output import SupervisorOutput
-from broker.process.processes import LONGEST_PAUSE_S, STEADY_S, NodeProcess, ProcessGroup, RestartPolicy
+from broker.process.processes import (
+    LONGEST_PAUSE_S,
+    STEADY_S,
+    NodeProcess,
+    ProcessGroup,
+    RestartPolicy,
+    SupervisorOutput,
+)
 from broker.process.stop_signals import SAME_REQUEST_S
 from client.exits import FAILED, OK, UNUSABLE
 from commands.main import main

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from broker.security.kerberos_names import KerberosNames, NoMatchingRuleError
+from broker.security.gssapi_server import KerberosNames, NoMatchingRuleError
 from client.credentials.errors import CredentialsError
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from broker.security.principal_mapping import MappingError, PrincipalMapper
+from broker.security.tls_state import MappingError, PrincipalMapper
 
 RULES = ", ".join(
     [

@@ -11,6 +11,6 @@ from tests.support.needs import needs
 @pytest.fixture(params=["compiled", "pure"])
 def _loops(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "pure":
-        monkeypatch.setattr("storage.compaction.compiled_map._native", None)
+        monkeypatch.setattr("storage.compaction.key_map._native", None)
     else:
         needs(walk.NATIVE, "the compiled helper (tools/build_native.py)")

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from protocol.records import walk
-from storage.compaction import compiled_map
+from storage.compaction import key_map
 from storage.compaction.compact import compact
 from storage.compaction.job import CompactionJob, CompactionResult
 from storage.files import Files
@@ -24,7 +24,7 @@ class Twins(World):
     def run(self, job: CompactionJob) -> CompactionResult:
         if self.files.crash_at_step is None:
             compiled = outcome(self.files, job)
-            with patch.object(compiled_map, "_native", None):
+            with patch.object(key_map, "_native", None):
                 assert outcome(self.files, job) == compiled
         return super().run(job)
 

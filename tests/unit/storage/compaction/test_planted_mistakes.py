@@ -50,7 +50,7 @@ def changed_rules(patch: Patch, change: Callable[[Any], dict[str, int]]) -> None
 
 def only_pure_loops(patch: Patch) -> None:
     """A mistake in what is compiled is planted in its twin."""
-    patch.setattr("storage.compaction.compiled_map._native", None)
+    patch.setattr("storage.compaction.key_map._native", None)
 
 
 def the_older_value_stays(patch: Patch) -> None:

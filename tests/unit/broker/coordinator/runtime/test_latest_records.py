@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from broker.coordinator.groups.group_shard import GroupShard
-from broker.coordinator.runtime import latest_records, loader
+from broker.coordinator.runtime import loader
 from broker.coordinator.runtime.latest_records import LatestRecords
 from protocol.coordinator.group import (
     ConsumerGroupCurrentMemberAssignmentKey,
@@ -60,9 +60,9 @@ steps = st.one_of(
 @pytest.fixture(params=["compiled", "pure"])
 def _either_way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "compiled":
-        needs(latest_records.IS_COMPILED, "the compiled helper (tools/build_native.py)")
+        needs(loader.IS_COMPILED, "the compiled helper (tools/build_native.py)")
     else:
-        monkeypatch.setattr(latest_records, "IS_COMPILED", False)
+        monkeypatch.setattr(loader, "IS_COMPILED", False)
 
 
 def offset_of(place: tuple[str, int], offset: int) -> tuple[Message, Message, int]:

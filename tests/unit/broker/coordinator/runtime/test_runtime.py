@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.coordinator.runtime.runtime import CoordinatorRuntime
+from broker.coordinator.runtime.coordinator import CoordinatorRuntime
 from broker.coordinator.runtime.runtime_context import LOADS_MAX, RuntimeSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers, TransactionContext, TransactionMarker
 from broker.coordinator.runtime.shard_context import LOAD_WAIT_MAX_S, ShardState

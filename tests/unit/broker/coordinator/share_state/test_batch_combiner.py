@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterable
 from itertools import pairwise
 
-from broker.coordinator.share_state.batch_combiner import combine_batches
+from broker.coordinator.share_state.stored_state import combine_batches
 from broker.coordinator.share_state.values import StateBatch
 
 

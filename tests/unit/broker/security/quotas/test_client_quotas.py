@@ -7,8 +7,7 @@ import math
 import pytest
 
 from broker.security.quotas import client_quotas
-from broker.security.quotas.client_quotas import IDLE_MS, NO_CHARGE, MutationQuota, Quota
-from broker.security.quotas.limits import QuotaKey
+from broker.security.quotas.client_quotas import IDLE_MS, NO_CHARGE, MutationQuota, Quota, QuotaKey
 from broker.security.quotas.rates import Windows
 from protocol.errors import ApiError, ErrorCode
 from tests.support.clock import ManualClock

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
-from broker.security.quotas.limits import Limits, QuotaKey
+from broker.security.quotas.client_quotas import Limits, QuotaKey
 
 KEY, OTHER = "producer_byte_rate", "consumer_byte_rate"
 NAMES = (None, "a", "b")

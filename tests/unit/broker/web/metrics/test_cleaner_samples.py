@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from broker.environment.compactors import CompactorDiedError
-from broker.web.metrics.cleaner_samples import cleaner_samples
+from broker.web.metrics.node_samples import cleaner_samples
 from broker.web.metrics.page import Samples
 from tests.support.metrics_page import samples_of
 from tests.support.waiting import until

@@ -16,8 +16,8 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.elections import ElectionCounts
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
-from broker.web.metrics import disk_space
-from broker.web.metrics.disk_space import DiskSpace
+from broker.web.metrics import node_samples
+from broker.web.metrics.node_samples import DiskSpace
 from broker.web.metrics.table import METRICS
 from protocol.ids import Uuid
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord, TopicRecord
@@ -117,7 +117,7 @@ class Disks:
 
 
 async def test_a_disk_that_hangs_is_left_out_and_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(disk_space, "PATIENCE_S", 0.05)
+    monkeypatch.setattr(node_samples, "PATIENCE_S", 0.05)
     executor, disks = ThreadExecutor(1), Disks()
     space = DiskSpace(disks, executor)  # type: ignore[arg-type]
     try:
