@@ -7,14 +7,16 @@ NodeConfig. Counterpart: `KafkaConfig.validateValues`, `GroupCoordinatorConfig`,
 
 from __future__ import annotations
 
+import ipaddress
 import re
 from collections.abc import Iterator
 
 from config import authorizer
 from config.assignors import SERVED_ASSIGNORS, unserved_assignors
+from config.authorizer import CLASS, STANDARD, allows_without_acl, has_authorizer, super_users
 from config.definition import ConfigError, ConfigKey, Effect
 from config.keys import BROKER_KEYS, REFUSALS, REFUSED_UNKNOWN_KEYS
-from config.listeners import ANY_ADDRESS, is_valid_host, problem_with_ports
+from config.listeners import ANY_ADDRESS, Endpoint, is_valid_host, problem_with_ports
 from config.node_config import PROTOCOL_MAP, NodeConfig
 from config.single_node import other_controllers
 
@@ -56,6 +58,8 @@ _NOT_ABOVE = [
     ("group.streams.min.task.offset.interval.ms", "group.streams.task.offset.interval.ms"),
     ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
 ]
+
+ANONYMOUS = "User:ANONYMOUS"
 
 
 def relation_problems(config: NodeConfig) -> list[str]:
@@ -350,3 +354,40 @@ def _selector_problems(config: NodeConfig) -> Iterator[str]:
 
 
 assert all(name in BROKER_KEYS for pair in _NOT_ABOVE for name in pair)
+
+
+def open_listener_warnings(config: NodeConfig) -> list[str]:
+    """Returns one warning for all listeners that give other machines full access without authentication, or nothing.
+
+    Apache Kafka has no such warning. A node often starts on a laptop and later moves to a network with the same file.
+    """
+    if has_authorizer(config) and not allows_without_acl(config) and ANONYMOUS not in super_users(config):
+        return []
+    found = [endpoint for endpoint in config.listeners if _is_reachable(endpoint.host) and _is_open(config, endpoint)]
+    if not found:
+        return []
+    return [
+        f"open to other machines: {', '.join(map(str, found))}. Anyone who can connect there can read, change and "
+        "delete everything. If only this machine needs the node, listen on 127.0.0.1. Otherwise set "
+        f"{CLASS}={STANDARD}, and require authentication (SASL_SSL in {PROTOCOL_MAP})"
+    ]
+
+
+def _is_open(config: NodeConfig, endpoint: Endpoint) -> bool:
+    """Whether clients can connect without authenticating."""
+    protocol = config.listener_security_protocol_map[endpoint.listener_name]
+    if protocol != "SSL":
+        return protocol == "PLAINTEXT"
+    of_all = config.original.get("ssl.client.auth", "none")
+    return config.original.get(f"listener.name.{endpoint.listener_name.lower()}.ssl.client.auth", of_all) != "required"
+
+
+def _is_reachable(host: str | None) -> bool:
+    """Whether other machines may be able to connect. Any name but localhost counts, since names are not resolved
+    here."""
+    if host is None:
+        return True
+    try:
+        return not ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host.lower() != "localhost"

@@ -60,8 +60,8 @@ class InternalTopic(NamedTuple):
 
 
 def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int | None) -> InternalTopic:
-    """`registered_brokers` includes fenced ones, so that an outage never lowers a replication factor. It is None
-    while it is unknown.
+    """Returns the settings with which an internal topic is created. `registered_brokers` includes fenced ones, so that
+    an outage never lowers a replication factor. It is None while it is unknown.
 
     Kafka's defaults need three brokers. Files for small clusters lower `offsets.topic.replication.factor`, but often
     miss the keys of the other topics. On Kafka, transactions or share groups then wait forever. Here such a topic

@@ -13,8 +13,7 @@ from typing import Final
 from broker.controller import brokers, leadership
 from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
-from broker.controller.metadata_quorum import MetadataQuorum
-from broker.controller.view import ActiveController, ControllerResult, check_broker_epoch
+from broker.controller.view import ActiveController, ControllerResult, MetadataQuorum, check_broker_epoch
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord

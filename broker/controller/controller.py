@@ -41,7 +41,6 @@ from broker.controller import (
 from broker.controller import alter_partition as partition_reports
 from broker.controller.broker_sessions import BrokerSessions
 from broker.controller.event_queue import ControllerEventQueue, Steps
-from broker.controller.metadata_quorum import MetadataQuorum
 from broker.controller.partition_change_logger import PartitionChangeLogger, reason_of
 from broker.controller.periodic_tasks import PeriodicTasks, TaskIntervals
 from broker.controller.throttles import ended_throttles
@@ -51,6 +50,7 @@ from broker.controller.view import (
     ControllerResult,
     ControllerSettings,
     ControllerView,
+    MetadataQuorum,
 )
 from broker.environment.environment import Clock, Random
 from broker.environment.time_slicing import slices

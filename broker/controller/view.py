@@ -18,6 +18,7 @@ from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from protocol.errors import ApiError, ErrorCode
+from raft.records import DataBatch
 
 if TYPE_CHECKING:
     from broker.security.tokens import TokenSettings
@@ -169,3 +170,23 @@ def check_broker_epoch(image: MetadataImage, broker_id: int, broker_epoch: int) 
         raise ApiError(
             ErrorCode.STALE_BROKER_EPOCH, f"Broker {broker_id} has epoch {broker.epoch}, not {broker_epoch}."
         )
+
+
+class MetadataQuorum(Protocol):
+    """The Raft quorum as the controller knows it."""
+
+    @property
+    def log_end_offset(self) -> int:
+        """The offset of the next record. Records that are scheduled and not written yet count."""
+        ...
+
+    @property
+    def kraft_version(self) -> int: ...
+
+    def schedule_append(self, epoch: int, batch: DataBatch) -> int:
+        """Schedules the batch for writing and returns the offset of its last record. Raises NotLeader."""
+        ...
+
+    def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
+        """Raises ApiError if a voter does not support the level."""
+        ...

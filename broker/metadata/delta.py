@@ -27,8 +27,7 @@ from broker.metadata.image import (
     ScramCredential,
     ScramImage,
 )
-from broker.metadata.map_delta import MapDelta
-from broker.metadata.part_deltas import ClientQuotasDelta, ClusterDelta, ConfigsDelta, FeaturesDelta
+from broker.metadata.part_deltas import ClientQuotasDelta, ClusterDelta, ConfigsDelta, FeaturesDelta, MapDelta
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
 from broker.metadata.topics_delta import TopicsDelta
 from protocol.features import MetadataVersion

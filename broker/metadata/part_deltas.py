@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
+from typing import Generic, TypeVar
 
 from broker.metadata.image import (
     ClientQuotasImage,
@@ -13,10 +14,48 @@ from broker.metadata.image import (
     QuotaEntity,
     ResourceType,
 )
-from broker.metadata.map_delta import MapDelta
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
 from protocol.features import KRAFT_VERSION, METADATA_VERSION
 from protocol.ids import Uuid
+
+Key = TypeVar("Key")
+Value = TypeVar("Value")
+
+
+class MapDelta(Generic[Key, Value]):
+    """Changes to an immutable mapping. `changes` has the new value of each key that was set, or None if removed."""
+
+    __slots__ = ("base", "changes")
+
+    def __init__(self, base: Mapping[Key, Value]) -> None:
+        self.base = base
+        self.changes: dict[Key, Value | None] = {}
+
+    def put(self, key: Key, value: Value | None) -> None:
+        self.changes[key] = value
+
+    def get(self, key: Key) -> Value | None:
+        """Returns the value after the changes so far."""
+        return self.changes[key] if key in self.changes else self.base.get(key)
+
+    def remove_all(self) -> None:
+        self.changes = dict.fromkeys(self.base)
+
+    def finish_snapshot(self) -> None:
+        for key in self.base:
+            self.changes.setdefault(key, None)
+
+    def apply(self) -> Mapping[Key, Value]:
+        """Returns the mapping after the changes, or the base itself if there are none."""
+        if not self.changes:
+            return self.base
+        result = dict(self.base)
+        for key, value in self.changes.items():
+            if value is None:
+                result.pop(key, None)
+            else:
+                result[key] = value
+        return result
 
 
 class FeaturesDelta:

@@ -24,7 +24,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AsyncExitStack
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
@@ -47,8 +47,8 @@ from broker.node.node_logs import NodeLogs
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
 from broker.node.wait_reporter import A_LEADER, WaitReporter
-from broker.security.authorizer_factory import new_authorizer
 from client.addresses import own_host_name
+from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
@@ -60,6 +60,9 @@ from raft.snapshots import SnapshotError
 from raft.voters import ReplicaKey
 from storage.directory import DirectoryError
 from storage.failures import explain
+
+if TYPE_CHECKING:
+    from broker.security.authorizer import Authorizer
 
 T = TypeVar("T")
 
@@ -531,3 +534,14 @@ _REFUSALS = (
     DecodeError,
 )
 """Expected startup errors, which are reported without a traceback."""
+
+
+def new_authorizer(config: NodeConfig) -> Authorizer | None:
+    """Returns None if authorization is disabled."""
+    if not has_authorizer(config):
+        return None
+    from broker.security.authorizer import Authorizer  # only needed with an authorizer
+    from broker.security.mechanisms import as_java_reads
+
+    names = super_users(config)
+    return Authorizer(names.union(map(as_java_reads, names)), allows_without_acl=allows_without_acl(config))

@@ -6,18 +6,22 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from fsck.checks.chain import BatchChain, DamagedRange
-from fsck.checks.contents import problem_with_records
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.indexes import OffsetIndexCheck, TimeIndexCheck, WrongEntries
 from fsck.checks.layout import SegmentFiles
 from fsck.checks.remedies import COPY_ANEW, REMOVE
-from protocol.records.batch import RecordBatch
+from protocol.errors import DecodeError
+from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from protocol.records.compression import DecompressionLimitError
+from protocol.records.walk import decode_records, walk_records
 from storage.files import ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError, OffsetIndex
 from storage.segment import INDEX, LOG, TIME_INDEX
 from storage.time_index import TimeIndex
 
 PROGRESS_BYTES: Final = 16 << 20
+
+DECOMPRESSED_BYTES_MAX: Final = 128 << 20
 
 
 class BatchVisitor(Protocol):
@@ -164,3 +168,31 @@ class SegmentCheck:
             self._findings.add(
                 FindingKind.DAMAGE, path, str(wrong), REMOVE, position=wrong.position, offset=wrong.offset
             )
+
+
+def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
+    """Returns the problem with the records of a batch whose CRC matches; None if they decode and fit the header.
+
+    Compaction removes records and keeps the others' offsets, so there may be fewer records than offsets. For a batch
+    that is unchanged since it was produced, the C extension checks them without creating objects.
+    """
+    count, offsets_count = batch.records_count, batch.last_offset_delta + 1
+    if not 0 <= count <= offsets_count:
+        return FindingKind.DAMAGE, f"a batch of {count} records for {offsets_count} offsets"
+    try:
+        if batch.magic < CURRENT_MAGIC:
+            for _ in batch.records(DECOMPRESSED_BYTES_MAX):
+                pass
+            return None
+        payload = batch.payload(DECOMPRESSED_BYTES_MAX)
+        if count == offsets_count:
+            walk_records(payload, count, batch.base_timestamp)
+            return None
+        deltas = [record[0] for record in decode_records(payload, count)]
+    except DecompressionLimitError as error:
+        return FindingKind.NOTE, f"the records of a batch were not looked at: {error}"
+    except DecodeError as error:
+        return FindingKind.DAMAGE, f"a batch cannot be read: {error}"
+    if any(map(int.__ge__, deltas, deltas[1:])) or (deltas and not 0 <= deltas[0] <= deltas[-1] < offsets_count):
+        return FindingKind.DAMAGE, "the offsets of the records in a batch do not ascend within it"
+    return None

@@ -13,12 +13,11 @@ from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
 from fsck.checks.chain import BatchChain, DamagedRange
-from fsck.checks.contents import problem_with_records
 from fsck.checks.epochs import LEAP_MAX
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.layout import find_segments
 from fsck.checks.log import nothing
-from fsck.checks.segment import has_entries
+from fsck.checks.segment import has_entries, problem_with_records
 from protocol.records.batch import (
     ATTRIBUTES_POSITION,
     CURRENT_MAGIC,

@@ -7,12 +7,13 @@ where it stopped. /controller, which locks old brokers out, is removed last.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Final, NamedTuple
 
-from broker.metadata.image import CLUSTER_DEFAULT, NO_PRODUCER_ID, MetadataImage
+from broker.metadata.image import CLUSTER_DEFAULT, NO_PRODUCER_ID, USER, MetadataImage, QuotaEntity, ScramCredential
 from config.zookeeper import COMPATIBLE_RELEASE
+from protocol.sasl.scram import MECHANISMS, MECHANISMS_BY_TYPE
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import ANY_VERSION, Change
 from zookeeper.migration.old_cluster import FIRST_RELEASE_WITH_TOPIC_IDS, release_number
@@ -26,10 +27,18 @@ from zookeeper.migration.znodes.cluster import (
     producer_id_node,
     read_next_producer_id,
 )
-from zookeeper.migration.znodes.configs import BROKER_CONFIGS, TOPIC_CONFIGS, Secrets, config_nodes
+from zookeeper.migration.znodes.configs import (
+    BROKER_CONFIGS,
+    TOPIC_CONFIGS,
+    Secrets,
+    config_nodes,
+    read_config,
+    write_config,
+)
+from zookeeper.migration.znodes.quotas import QUOTAS, entities, is_quota, path_of, quota_texts
+from zookeeper.migration.znodes.scram import credential_text
 from zookeeper.migration.znodes.tokens import TOKENS, token_nodes
 from zookeeper.migration.znodes.topics import DELETED_TOPICS, REASSIGNMENTS, TOPICS, topic_nodes
-from zookeeper.migration.znodes.users import user_nodes
 
 ROOTS: Final = (
     TOPICS,
@@ -139,3 +148,28 @@ def _is_same(there: bytes, wanted: bytes) -> bool:
         return bool(json.loads(there) == json.loads(wanted))
     except ValueError:
         return False
+
+
+def user_nodes(
+    tree: Tree,
+    quotas: Mapping[QuotaEntity, Mapping[str, float]],
+    credentials: Mapping[tuple[int, str], ScramCredential],
+) -> Iterator[tuple[str, bytes]]:
+    """Yields the znodes of all entities that have or had quotas or credentials. Their other settings are kept."""
+    configs: dict[str, dict[str, str]] = {}
+    for path, _ in entities(tree):
+        there = read_config(tree, path)
+        configs[path] = {name: value for name, value in there.items() if name not in QUOTAS and name not in MECHANISMS}
+    for entity, values in quotas.items():
+        path = path_of(entity)
+        there = read_config(tree, path)
+        same = {name: text for name, text in there.items() if name in values and is_quota(text, values[name])}
+        configs.setdefault(path, {}).update({**quota_texts(values), **same})
+    for (mechanism, user), credential in credentials.items():
+        config = configs.setdefault(path_of(((USER, user),)), {})
+        config[MECHANISMS_BY_TYPE[mechanism].name] = credential_text(credential)
+    for path, config in configs.items():
+        node = tree.get(path)
+        # A user whose clients alone have quotas has a node without data.
+        is_same = node is not None and config == read_config(tree, path)
+        yield path, node.data if node is not None and is_same else write_config(config)

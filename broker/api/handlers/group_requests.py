@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.java_address import java_address

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.groups.offset_errors import commit_error
+from broker.coordinator.groups.errors import commit_error
 from broker.coordinator.runtime.results import Answer, map_result
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.groups.offset_errors import fetch_group_error
+from broker.coordinator.groups.errors import fetch_group_error
 from broker.coordinator.runtime.results import Answer, gather_results, map_result
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.groups.offset_errors import txn_commit_error
+from broker.coordinator.groups.errors import txn_commit_error
 from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from protocol.errors import ErrorCode

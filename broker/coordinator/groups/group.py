@@ -21,6 +21,16 @@ MEMBER_EPOCH_VERSION: Final = 9
 STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 
 
+class ClientInfo(NamedTuple):
+    """The sender of a request to the group coordinator."""
+
+    client_id: str
+    client_host: str
+    """The address as Java shows it, with a slash in front."""
+    api_version: int
+    """The version of the API that the request is in."""
+
+
 class GroupType(Enum):
     """The kinds under the names that ListGroups has for them."""
 

@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final
 
-from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.counters import GroupCounters
-from broker.coordinator.groups.group import Groups, MemberIdentity
+from broker.coordinator.groups.group import ClientInfo, Groups, MemberIdentity
 from broker.coordinator.groups.offset_records import offset_record, offset_tombstone
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_same_topic
 from broker.coordinator.groups.settings import GroupSettings

@@ -20,7 +20,6 @@ import msgspec
 
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
 from broker.coordinator.runtime.sweep import Sweep
-from broker.coordinator.transactions.counters import TransactionCounters
 from broker.coordinator.transactions.decisions import (
     Decision,
     TakeProducerId,
@@ -57,6 +56,24 @@ TIMEOUTS_KEY: Final = ("abort-timed-out",)
 EXPIRY_KEY: Final = ("expire-transactional-ids",)
 IDS_PER_SLICE: Final = 200
 RETRY_MS: Final = 500
+
+
+class TransactionCounters:
+    """The counters of the transaction coordinator, for the metrics page."""
+
+    __slots__ = ("aborted", "committed", "completions_retried", "timed_out")
+
+    def __init__(self) -> None:
+        self.aborted = 0
+        self.committed = 0
+        self.completions_retried = 0
+        self.timed_out = 0
+
+    def count_completed(self, is_commit: bool) -> None:
+        if is_commit:
+            self.committed += 1
+        else:
+            self.aborted += 1
 
 
 class ProducerReply(NamedTuple):

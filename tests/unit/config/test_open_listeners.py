@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from config.authorizer import STANDARD
-from config.open_listeners import open_listener_warnings
+from config.checks import open_listener_warnings
 from config.properties import load_node_config
 
 ALL = ("advertised.listeners=PLAINTEXT://here.example:9092",)

@@ -22,8 +22,7 @@ from broker.coordinator.groups.classic.members import (
 )
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record
-from broker.coordinator.groups.client import ClientInfo
-from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.errors import append_error
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.errors import operation_error
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.runtime.results import Answer, answer_of
 from broker.environment.deferred import Deferred

@@ -15,12 +15,12 @@ from msgspec.structs import replace
 from broker.coordinator.groups.classic.members import JoinReply, SyncReply
 from broker.coordinator.groups.classic.membership import MEMBER_ID_REQUIRED_VERSION
 from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE
-from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.consumer.migration import assignment_for, may_downgrade, read_subscription, reported_by
 from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.consumer.sessions import ConsumerSessions
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.modern.members import MemberState
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache

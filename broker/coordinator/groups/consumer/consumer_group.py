@@ -19,8 +19,7 @@ from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
 from broker.coordinator.groups.modern.members import JOINING_EPOCH
-from broker.coordinator.groups.modern.modern_group import ModernGroup
-from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
+from broker.coordinator.groups.modern.modern_group import ModernGroup, ReferenceCounts
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord

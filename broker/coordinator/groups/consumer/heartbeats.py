@@ -13,7 +13,6 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
@@ -21,7 +20,7 @@ from broker.coordinator.groups.consumer.migration import check_upgrade, records_
 from broker.coordinator.groups.consumer.pattern_search import Hidden, PatternSearches
 from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.consumer.sessions import ConsumerSessions
-from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.modern.assignments import OwnedPartitions, are_within, listed_as
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH, STATIC_LEAVING_EPOCH
 from broker.coordinator.groups.modern.topics import TopicMetadataCache

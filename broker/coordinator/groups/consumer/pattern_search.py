@@ -14,7 +14,7 @@ from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import NOT_RESOLVED, ConsumerGroup
-from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
+from broker.coordinator.groups.modern.modern_group import ReferenceCounts
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from broker.coordinator.groups.client import ClientInfo
 from broker.coordinator.groups.consumer.pattern_search import Hidden
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH

@@ -19,7 +19,6 @@ from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.members import MemberWithEpoch
-from broker.coordinator.groups.modern.reference_counts import ReferenceCounts
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
@@ -30,6 +29,22 @@ T = TypeVar("T")
 FIRST_EPOCH: Final = 1
 NO_ASSIGNMENT_EPOCH: Final = -1
 NOTHING_ASSIGNED: Final[Partitions] = {}
+
+
+class ReferenceCounts(dict[str, int]):
+    """Reference counts by name. An entry is removed when its count reaches zero."""
+
+    def add(self, names: Iterable[str]) -> None:
+        for name in names:
+            self[name] = self.get(name, 0) + 1
+
+    def remove(self, names: Iterable[str]) -> None:
+        for name in names:
+            count = self[name] - 1
+            if count:
+                self[name] = count
+            else:
+                del self[name]
 
 
 class GroupWithEpochs(Generic[E, T]):

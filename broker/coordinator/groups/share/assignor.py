@@ -11,8 +11,7 @@ from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
-from broker.coordinator.groups.modern.assignments import Partitions
-from broker.coordinator.groups.modern.subscribers import subscribers_by_topic
+from broker.coordinator.groups.modern.assignments import Partitions, subscribers_by_topic
 from protocol.ids import Uuid
 
 NAME: Final = "simple"

@@ -13,13 +13,13 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, TypeAlias, TypeVar
 from weakref import WeakValueDictionary
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
 from broker.coordinator.groups.share import state_changes
-from broker.coordinator.groups.share.description import DescribedGroup
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
+from broker.coordinator.groups.share.share_groups import DescribedGroup
 from broker.coordinator.groups.share.state_changes import Calls
 from broker.coordinator.runtime.results import Answer, map_result
 from broker.coordinator.runtime.shard import CoordinatorResult

@@ -5,23 +5,55 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups, GroupType
+from broker.coordinator.groups.modern.assignments import listed_as
 from broker.coordinator.groups.modern.modern_groups import ModernGroups
 from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.groups.share import records
-from broker.coordinator.groups.share.description import DescribedGroup, describe_group
-from broker.coordinator.groups.share.members import ShareMember
-from broker.coordinator.groups.share.share_group import ShareGroup
+from broker.coordinator.groups.share import assignor, records
+from broker.coordinator.groups.share.share_group import ShareGroup, ShareMember
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
+from protocol.messages.share_group_describe import ShareGroupDescribeResponse
 
 RETRY_MS: Final = 500
 INITIALIZE_AGAIN_MS: Final = 5000
+
+DescribedGroup = ShareGroupDescribeResponse.DescribedGroup
+
+
+def describe_group(group: ShareGroup, topics: TopicMetadataCache) -> DescribedGroup:
+    return DescribedGroup(
+        group_id=group.group_id,
+        group_state=group.state_name,
+        group_epoch=group.epoch,
+        assignment_epoch=group.assignment_epoch,
+        assignor_name=assignor.NAME,
+        members=[_describe_member(member, topics) for member in group.members.values()],
+    )
+
+
+def _describe_member(member: ShareMember, topics: TopicMetadataCache) -> ShareGroupDescribeResponse.Member:
+    assigned = [
+        replace(each, topic_name=name)
+        for each in listed_as(ShareGroupDescribeResponse.TopicPartitions, member.assigned)
+        if (name := topics.name_of(each.topic_id)) is not None
+    ]
+    return ShareGroupDescribeResponse.Member(
+        member_id=member.member_id,
+        rack_id=member.rack_id,
+        member_epoch=member.epoch,
+        client_id=member.client_id,
+        client_host=member.client_host,
+        subscribed_topic_names=sorted(member.topics),
+        assignment=ShareGroupDescribeResponse.Assignment(topic_partitions=assigned),
+    )
 
 
 class ShareSessions(MemberSessions[ShareGroup, ShareMember]):

@@ -6,22 +6,22 @@ A request has all its records in one batch. Counterpart: streamsGroupHeartbeat o
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.client import ClientInfo
-from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
+from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams import records, reports
 from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember
 from broker.coordinator.groups.streams.rebalances import RebalanceContext, StreamsRebalancer
 from broker.coordinator.groups.streams.reconciliation import TargetAssignment, reconcile
-from broker.coordinator.groups.streams.sessions import StreamsSessions
+from broker.coordinator.groups.streams.records import RECORDS, epoch_record
 from broker.coordinator.groups.streams.statuses import Status, StatusCode
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
@@ -37,6 +37,20 @@ logger = logging.getLogger(__name__)
 
 MISSING_TAGS_VERSION: Final = 1
 """Clients of earlier versions fail on a status that they do not know."""
+
+
+class StreamsSessions(MemberSessions[StreamsGroup, StreamsMember]):
+    kind = "streams"
+    records = RECORDS
+    assigned_name = "tasks"
+
+    def _session_timeout_ms(self, group_id: str, member: StreamsMember) -> int:
+        return self._settings.streams(group_id).timings.session_timeout_ms
+
+    def _next_epoch_records(self, group: StreamsGroup, leaving: Collection[StreamsMember]) -> list[CoordinatorRecord]:
+        if any(member.endpoint is not None for member in leaving):
+            group.endpoints.change()
+        return [epoch_record(group.group_id, replace(group.metadata, epoch=group.epoch + 1))]
 
 
 class HeartbeatResult(NamedTuple):

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
 from broker.coordinator.groups.streams.layout import TASKS_MAX, TopologyLayout
 from broker.coordinator.groups.streams.members import Endpoint, StreamsMember, TaskOffsets

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.streams.description import DescribedGroup

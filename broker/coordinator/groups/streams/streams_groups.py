@@ -11,10 +11,9 @@ from broker.coordinator.groups.modern.modern_groups import ModernGroups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.streams.description import DescribedGroup, describe_group
-from broker.coordinator.groups.streams.heartbeats import StreamsHeartbeats
+from broker.coordinator.groups.streams.heartbeats import StreamsHeartbeats, StreamsSessions
 from broker.coordinator.groups.streams.rebalances import StreamsRebalancer
 from broker.coordinator.groups.streams.records import RECORDS
-from broker.coordinator.groups.streams.sessions import StreamsSessions
 from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.groups.streams.topology import Topology
 from broker.coordinator.runtime.shard import ShardTimers

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.runtime import loader
-from broker.coordinator.runtime.latest_records import LatestRecords
+from broker.coordinator.runtime.loader import LatestRecords
 from protocol.coordinator.group import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription

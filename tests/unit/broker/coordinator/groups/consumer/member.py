@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.runtime.results import Answer
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition, Uuid

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.settings import Timings
 from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.share_state.values import Delete, SharePartitionKey, Write

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from broker.coordinator.groups.client import ClientInfo
+from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.settings import StreamsSettings
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode

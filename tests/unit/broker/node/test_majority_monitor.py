@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from broker.cluster import majority_monitor
-from broker.cluster.majority_monitor import MajorityMonitor
+from broker.node import quorum_member
+from broker.node.quorum_member import MajorityMonitor
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 
 
@@ -28,7 +28,7 @@ class World:
 
 @pytest.fixture(autouse=True)
 def brisk(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(majority_monitor, "CHECK_INTERVAL_S", 0.001)
+    monkeypatch.setattr(quorum_member, "CHECK_INTERVAL_S", 0.001)
 
 
 @pytest.mark.parametrize(
