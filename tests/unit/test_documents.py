@@ -1,4 +1,4 @@
-"""What the documents say of the tree is so: folders, files, links."""
+"""The packages, files, names and links in the documents exist."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ def tree() -> list[Path]:
 
 def folders() -> list[str]:
     text = (ROOT / "ARCHITECTURE.md").read_text()
-    return FOLDER.findall(text[text.index("| folder of `broker/`") :])
+    return FOLDER.findall(text[text.index("| package of `broker/`") :])
 
 
-def test_the_table_of_folders_has_the_order_that_imports_are_held_to() -> None:
+def test_the_table_of_broker_packages_has_the_order_of_the_import_contract() -> None:
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
     [layers] = [contract["layers"] for contract in contracts if contract.get("containers") == ["broker"]]
     assert folders() == [layer for layer in layers if layer != "__main__"]
@@ -35,7 +35,11 @@ def test_the_table_of_folders_has_the_order_that_imports_are_held_to() -> None:
 @pytest.mark.parametrize("document", ["ARCHITECTURE.md", "CONTRIBUTING.md"])
 def test_files_that_a_document_names_are_there(document: str) -> None:
     text = (ROOT / document).read_text()
-    names = {name for name in re.findall(r"`([\w./]+\.(?:py|java|tsv|md)|\w[\w./]*/)`", text) if "_app" not in name}
+    names = {
+        name
+        for name in re.findall(r"`([\w./]+\.(?:py|java|tsv|md|c|h)|\w[\w./]*/|tests/[\w/]+)`", text)
+        if "_app" not in name
+    }
     paths = [f"/{path.relative_to(ROOT)}" for path in tree()]
     missing = {name for name in names if not any(path.endswith(f"/{name.rstrip('/')}") for path in paths)}
     assert names
@@ -46,18 +50,25 @@ def anchor(heading: str) -> str:
     return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
 
 
-def test_the_journeys_name_what_the_files_have() -> None:
-    """A code span after that of a file is a class or function there."""
+def test_each_step_of_a_request_path_names_a_definition_of_its_file() -> None:
     text = (ROOT / "ARCHITECTURE.md").read_text()
-    journeys = text[text.index("## Journeys") : text.index("## Rules that hold everywhere")]
-    steps = re.findall(r"`([\w/]+\.py)`: `([\w.]+)`", journeys)
-    assert journeys.count("\n### ") == 7
-    assert len(steps) >= 6 * 6
+    paths = text[text.index("## Request paths") : text.index("## Rules for all code")]
+    steps = re.findall(r"^\d+\. `([\w/]+\.py)`: `([\w.]+)`", paths, re.MULTILINE)
+    assert steps
+    assert len(steps) == len(re.findall(r"^\d+\. ", paths, re.MULTILINE))
     for file, name in steps:
         outer, _, inner = name.partition(".")
         source = (ROOT / file).read_text()
         assert re.search(rf"^(class|def|async def) {outer}\b", source, re.MULTILINE), f"{file} has no {outer}"
         assert not inner or re.search(rf"^    (async )?def {inner}\b", source, re.MULTILINE), f"{file} has no {name}"
+
+
+def test_classes_and_constants_in_the_architecture_exist() -> None:
+    names = set(re.findall(r"`(_?[A-Z]\w+)[.`]", (ROOT / "ARCHITECTURE.md").read_text()))
+    sources = [path for path in tree() if path.suffix == ".py" and ROOT / "tests" not in path.parents]
+    definition = re.compile(r"^(?:class )?(\w+)", re.MULTILINE)
+    assert names
+    assert names - {name for path in sources for name in definition.findall(path.read_text())} == set()
 
 
 def test_links_between_documents_lead_somewhere() -> None:
