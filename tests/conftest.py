@@ -45,6 +45,15 @@ def _levels_of_logs() -> Iterator[None]:
             logging.getLogger(package).setLevel(logging.NOTSET)
 
 
+@pytest.fixture(autouse=True)
+def _signal_handlers() -> Iterator[None]:
+    """`serve` leaves signals ignored when it returns, and the processes of later tests would inherit that."""
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+    yield
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
+
+
 _names = itertools.count(1)
 
 
@@ -61,6 +70,13 @@ def pytest_configure(config: pytest.Config) -> None:
     for number in (signal.SIGHUP, signal.SIGINT):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """`make test` does not even import the files of the other tier."""
+    if config.option.markexpr.startswith("not extended") and collection_path.match("test_*.py"):
+        return None if tiers.has_quick_tests(collection_path.relative_to(config.rootpath).as_posix()) else True
+    return None
 
 
 def pytest_collection_finish() -> None:

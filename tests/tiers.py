@@ -21,7 +21,7 @@ QUICK = (
     "cluster/test_eligible_leaders.py*",
     "cluster/test_failover.py*",
     "cluster/test_logins.py*",
-    "cluster/test_replication.py*",
+    "cluster/test_replication.py::test_leaders_are_killed_under_load*",
     "crash/test_power_cut.py*",
     "packaging/test_compose_files.py*",
     "packaging/test_dependencies.py*",
@@ -44,6 +44,15 @@ EXCEPT = (
     "unit/storage/compaction/test_histories.py*",
     "unit/storage/compaction/test_planted_mistakes.py*",
     "unit/fsck/checks/test_damage.py*",
+    "unit/storage/test_directory_crash.py*",
+    # They are slow, and quicker tests cover the same feature.
+    "clients/test_examples.py*",
+    "clients/test_refusals.py*",
+    "clients/test_stop.py*",
+    "scenarios/test_dynamic_config.py*",
+    "testing/test_examples.py::*xdist*",
+    "unit/commands/test_ctrl_c.py*",
+    "unit/schemas/test_limits.py*",
     "unit/tools/*",
 )
 
@@ -51,3 +60,7 @@ EXCEPT = (
 def is_quick(test_id):
     name = test_id.removeprefix("tests/")
     return any(fnmatchcase(name, each) for each in QUICK) and not any(fnmatchcase(name, each) for each in EXCEPT)
+
+
+def has_quick_tests(path):
+    return is_quick(path) or any(each.startswith(f"{path.removeprefix('tests/')}::") for each in QUICK)

@@ -72,7 +72,8 @@ class Resolver:
             return addresses
 
     def _get_host(self, name: str) -> _Host:
-        host = self._hosts[name] = self._hosts.pop(name, None) or _Host()
+        host = self._hosts.pop(name, _Host())
+        self._hosts[name] = host  # The least recently used name comes first.
         if len(self._hosts) > NAMES_MAX:
             del self._hosts[next(key for key, each in self._hosts.items() if not each.is_resolving)]
         return host

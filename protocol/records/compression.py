@@ -276,7 +276,7 @@ def with_lz4_header_checksum(data: Buffer) -> bytes:
     _lz4_frame(view)
     position = 14 if view[4] & 0x08 else 6
     checksum = xxhash.xxh32_intdigest(view[4:position]) >> 8 & 0xFF
-    return b"%b%c%b" % (view[:position], checksum, view[position + 1 :])
+    return b"".join((view[:position], bytes([checksum]), view[position + 1 :]))
 
 
 def _lz4_frame(view: memoryview) -> tuple[int, int]:

@@ -98,6 +98,7 @@ def run_alone(tool: str, *arguments: str, stdin: bytes = b"") -> str:
 
 
 @mechanisms
+@pytest.mark.extended
 def test_java(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), as_(secured, java(mechanism))
     tool = run_alone if mechanism == "OAUTHBEARER" else partial(run, KAFKA)
@@ -154,6 +155,7 @@ def test_our_own_commands(secured: BarnabasNode, unique: Callable[[str], str], m
 
 
 @pytest.mark.parametrize("mechanism", WITH_PASSWORD)
+@pytest.mark.extended
 def test_wrong_passwords(secured: BarnabasNode, mechanism: str) -> None:
     with pytest.raises(KafkaException):
         AdminClient(librdkafka(secured, mechanism, "wrong")).list_topics(timeout=1)
@@ -171,6 +173,7 @@ def test_who_has_a_wrong_password_need_not_wait(secured: BarnabasNode) -> None:
         assert done.code == code and "SASL authentication error" in done.errors, done
 
 
+@pytest.mark.extended
 def test_users_by_kafkas_tool(secured: BarnabasNode) -> None:
     bob = (*as_(secured, java("PLAIN")), "--entity-type", "users", "--entity-name", "bob")
     run(KAFKA, "configs", *bob, "--alter", "--add-config", "SCRAM-SHA-512=[iterations=4096,password=b]")
@@ -181,6 +184,7 @@ def test_users_by_kafkas_tool(secured: BarnabasNode) -> None:
     assert "Authentication failed" in attempt(KAFKA, "topics", *login, "--list").text
 
 
+@pytest.mark.extended
 def test_delegation_tokens(secured: BarnabasNode) -> None:
     alice, bob = as_(secured, java("PLAIN")), as_(secured, java("PLAIN", "bob", "other"))
     flags = ("--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob")

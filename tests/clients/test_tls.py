@@ -100,6 +100,7 @@ async def test_aiokafka_reads_what_was_written_in_plain_text(
 
 
 @pytest.mark.parametrize("version", ["4.4.0", "3.6.2"])
+@pytest.mark.extended
 def test_tools_of_java(secured: BarnabasNode, directory: Path, version: str) -> None:
     boot = ("--bootstrap-server", secured.bootstrap)
     config = str(directory / "client.properties")
@@ -121,6 +122,7 @@ def test_our_own_commands(secured: BarnabasNode, directory: Path) -> None:
     assert read.splitlines() == OLD
 
 
+@pytest.mark.extended
 def test_certificates_are_renewed_while_the_node_runs(
     secured: BarnabasNode, directory: Path, authority: Authority
 ) -> None:

@@ -104,6 +104,7 @@ def test_what_takes_too_long_is_aborted(tmp_path: Path) -> None:
             producer.commit_transaction(DEADLINE_S)
 
 
+@pytest.mark.extended
 def test_kafka_s_own_tool(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic, transactional_id = unique("t"), unique("x")
     create_topic(node.bootstrap, topic, 1)

@@ -92,6 +92,7 @@ def test_a_leader_that_hangs(tmp_path: Path) -> None:
         check(cluster, signal.SIGSTOP)
 
 
+@pytest.mark.extended
 def test_a_leader_that_is_cut_off_from_the_others(on_hosts: Cluster) -> None:
     check(on_hosts, None)
 

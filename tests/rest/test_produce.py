@@ -112,7 +112,7 @@ def test_a_topic_that_was_created_again_takes_records(proxy: Proxy, unique: Uniq
         ("json", {}, (422, 422), "records"),
         ("json", {"value": 1}, (422, 422), "unknown field `value`"),
         ("json", {"records": [{}] * (RECORDS_MAX + 1)}, (413, 413), "50000"),
-        ("json", b"", (422, 422), "none"),
+        ("json", b"", (422, 422), "needs a JSON body"),
         ("json", b'{"records": [', (400, 400), "not JSON"),
         ("json", b'{"records": [{"value": "\xff"}]}', (400, 400), "UTF-8"),
         ("json", b'{"records": [{"value": ' + b"[" * 100_000, (400, 400), "nested"),

@@ -116,6 +116,7 @@ def test_what_lay_in_a_directory_that_is_gone_is_offline_and_not_begun_anew(tmp_
         node.kill()
 
 
+@pytest.mark.extended
 def test_kafkas_tool_moves_a_partition_between_directories(tmp_path: Path) -> None:
     node = _node(tmp_path, "a", "b")
     plan = tmp_path / "moves.json"

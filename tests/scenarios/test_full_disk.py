@@ -8,6 +8,7 @@ import sys
 import time
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
@@ -63,6 +64,7 @@ def test_health_and_doctor_report_a_disk_that_has_reached_its_reserve(tmp_path: 
     assert doctor.returncode and "is full, so its partitions take no records" in " ".join(doctor.stdout.split())
 
 
+@pytest.mark.extended
 def test_a_node_outlives_a_full_disk(tmp_path: Path) -> None:
     disk = FaultyDisk(tmp_path / "faulty")
     node = BarnabasNode(tmp_path / "node")

@@ -18,7 +18,7 @@ class FaultyDisk:
     def __init__(self, directory: Path) -> None:
         needs_linux("the faulty disk comes between a program and the libc of Linux")
         compiler = shutil.which("cc")
-        needs_tool(compiler is not None, "no C compiler")
+        needs_tool(compiler is not None, "a C compiler")
         assert compiler is not None
         directory.mkdir(parents=True, exist_ok=True)
         library = directory / "faulty_disk.so"

@@ -82,10 +82,7 @@ def node(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[type[FakeN
     for variable in [*os.environ]:
         if variable.startswith(("KAFKA_", "BARNABAS_", "CLUSTER_ID")):
             monkeypatch.delenv(variable)
-    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     yield Fake
-    for number, handler in handlers.items():  # `serve` leaves them ignored, which later tests' processes would inherit.
-        signal.signal(number, handler)
 
 
 def write_properties(directory: Path, extra: str = "") -> Path:

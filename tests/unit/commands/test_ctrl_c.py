@@ -25,12 +25,12 @@ sys.exit(main())
 """
 AT_WORK = """
 import os, signal
-from client.interrupts import end_at_ctrl_c, tidied_by
+from client.interrupts import end_at_ctrl_c, cleanup_on_interrupt as cleanup
 end_at_ctrl_c()
-with tidied_by(lambda: print("never")):
+with cleanup(lambda: print("never")):
     pass
 try:
-    with tidied_by(lambda: print("removed")), tidied_by(lambda: 1 / 0), tidied_by(lambda: print("stopped")):
+    with cleanup(lambda: print("removed")), cleanup(lambda: 1 / 0), cleanup(lambda: print("stopped")):
         print("a line")
         os.kill(os.getpid(), signal.SIGINT)
 finally:

@@ -371,7 +371,7 @@ async def test_failed_sync_is_fatal_and_never_tried_again(monkeypatch: pytest.Mo
 
 
 async def test_a_full_disk_puts_appends_off_and_keeps_their_order(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(raft.driver, "RETRY_NO_ROOM_S", 0.001)
+    monkeypatch.setattr(raft.driver, "NO_SPACE_RETRY_S", 0.001)
     async with running() as node:
         before = node.driver.high_watermark
         assert before is not None

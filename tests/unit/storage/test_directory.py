@@ -182,7 +182,7 @@ class TestLogs:
         made = directories(files)
         assert made.all_logs() == []
         assert made.stray_directories == [f"{A}/{stray}"]
-        assert "no-number-x is no log" in caplog.text
+        assert "no-number-x is not a log" in caplog.text
         assert done(made.take_deletions(NOW)) == []
         assert {*others, stray} <= {*files.list_dir(A)}
 

@@ -178,5 +178,5 @@ async def test_it_cannot_be_started(
     with pytest.raises(CompactorUnavailableError, match="cannot be started"):
         await compactor.begin(job)
     monkeypatch.setattr(sys, "executable", "/bin/false")
-    with pytest.raises(CompactorUnavailableError, match="ended with 1"):
+    with pytest.raises(CompactorUnavailableError, match="exited with 1"):
         await do(compactor, job)

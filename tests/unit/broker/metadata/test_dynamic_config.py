@@ -96,5 +96,5 @@ def test_a_setting_of_a_group_beyond_narrowed_bounds_is_named(caplog: pytest.Log
     settings = {"consumer.heartbeat.interval.ms": "6000", "share.isolation.level": "read_committed"}
     bench.publish("g", {"consumer.session.timeout.ms": "55000", **settings}, ResourceType.GROUP)
     assert caplog.messages == [
-        "group g: consumer.session.timeout.ms=55000 is beyond this node's bounds, so 50000 counts"
+        "group g: consumer.session.timeout.ms=55000 is beyond this node's bounds, so 50000 applies"
     ]

@@ -112,7 +112,7 @@ async def test_refusals_of_many_names_are_written_down_a_little_later(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Nobody else waits for as many lines, and a client that asks faster than they are written fills no memory."""
-    monkeypatch.setattr(module, "UNWRITTEN_MAX", 500)
+    monkeypatch.setattr(module, "UNLOGGED_MAX", 500)
     caplog.set_level(logging.INFO, "kafka.authorizer.logger")
     authorizer = loaded(record())
     names = [f"t{number}" for number in range(400)]

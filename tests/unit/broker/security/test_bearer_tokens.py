@@ -94,7 +94,7 @@ async def test_signed_tokens() -> None:
     [
         ({"exp": 1_700_000_000}, "has expired"),
         ({"exp": None}, "exp"),
-        ({"exp": 1e400}, "no numbers"),
+        ({"exp": 1e400}, "not numbers"),
         ({"iat": 1_900_000_000}, "has expired"),
         ({"iat": None}, "iat"),
         ({"nbf": 1_900_000_000}, "not valid yet"),

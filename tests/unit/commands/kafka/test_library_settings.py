@@ -62,7 +62,11 @@ def test_each_number_is_the_nearest_that_means_the_same(kind: str, given: str, w
     [
         ("producer", "batch.size=-1", "Invalid value -1 for configuration batch.size: it must be a number from 0"),
         ("producer", "linger.ms=5s", "Invalid value 5s for configuration linger.ms"),
-        ("producer", "partitioner.class=com.example.ByCountry", "partitioner.class=com.example.ByCountry: no class"),
+        (
+            "producer",
+            "partitioner.class=com.example.ByCountry",
+            "partitioner.class=com.example.ByCountry: Java classes cannot be loaded",
+        ),
         (
             "producer",
             "transactional.id=a",

@@ -35,6 +35,7 @@ class Client:
     """The calls that a Link makes. `between` runs before and after each."""
 
     connected = True
+    auth_data = ()
 
     def __init__(self, server: MemoryZooKeeper, between: Callable[[], None]) -> None:
         self._server = server
