@@ -64,17 +64,19 @@ class Site:
         node = NodeWithFile(directory, file)
         self._stack.callback(node.kill)
         node.spawn({"CLUSTER_ID": CLUSTER_ID})
-        wait_until(lambda: "Kafka Server started" in node.log_text() or node.process.poll(), "the node has started")
-        assert node.process.poll() is None, node.log_text()
+        process = node.process
+        assert process is not None
+        wait_until(lambda: "Kafka Server started" in node.log_text() or process.poll(), "the node has started")
+        assert process.poll() is None, node.log_text()
         return node
 
     def use_certificates(self):
         certificates = self.directory / "certificates"
-        script = ["sh", ROOT / "ops/certificates.sh", certificates, "node1", "admin"]
+        script = ["sh", str(ROOT / "ops/certificates.sh"), str(certificates), "node1", "admin"]
         subprocess.run(script, check=True, capture_output=True)
         text = self.localize(next(block for block in BLOCKS.values() if "certificates/admin.pem" in block))
         (self.directory / "admin.properties").write_text(text)
-        self.bootstrap = re.search(r"bootstrap\.servers=(.*)", text)[1]
+        self.bootstrap = re.findall(r"bootstrap\.servers=(.*)", text)[0]
         self.options = ["--command-config", str(self.directory / "admin.properties")]
         self.client_settings = {
             "security.protocol": "SSL",

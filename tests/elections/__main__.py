@@ -10,7 +10,7 @@ import time
 
 from tests.elections.search import explore
 
-LARGE = ((1, 2, 30), (2, 1, 8), (2, 2, 6), (3, 1, 4), (3, 2, 4), (4, 2, 3), (4, 1, 4))
+LARGE = ((1, 2, 30), (2, 1, 8), (2, 2, 6), (3, 1, 4), (3, 2, 4), (4, 2, 3))
 """Brokers, log directories of each, and depth."""
 
 

@@ -232,7 +232,8 @@ def reassign(
     if allows_unclean:
         setting = config_record(ResourceType.TOPIC, TOPIC, UNCLEAN_LEADER_ELECTION, "true")
         view = view._replace(image=replayed(view.image, [setting]))
-    partition = ReassignRequest.ReassignablePartition(partition_index=0, replicas=target and list(target))
+    replicas = None if target is None else list(target)
+    partition = ReassignRequest.ReassignablePartition(partition_index=0, replicas=replicas)
     request = ReassignRequest(topics=[ReassignRequest.ReassignableTopic(name=TOPIC, partitions=[partition])])
     return done(alter_partition_reassignments(view, request)).records
 

@@ -7,7 +7,7 @@ from functools import cache
 
 from broker.metadata.partitions import NO_LEADER, without
 from tests.elections.controller import Metadata, Status
-from tests.elections.model import ONLINE, Event, Log, Place, State
+from tests.elections.model import ONLINE, Event, Log, LogLocation, State
 
 Invariant = Callable[[State, Event, State], str | None]
 
@@ -16,7 +16,7 @@ def check_leader(before: State, event: Event, after: State) -> str | None:
     leader = after.metadata.leader
     if leader != NO_LEADER:
         broker = after.brokers[leader]
-        if broker.log is not Log.COMPLETE or broker.place is not Place.PRESENT:
+        if broker.log is not Log.COMPLETE or broker.place is not LogLocation.PRESENT:
             return "the leader lacks acknowledged records"
     return None
 
@@ -26,7 +26,7 @@ def check_candidates(before: State, event: Event, after: State) -> str | None:
     metadata = after.metadata
     for number in (*metadata.isr, *metadata.elr, *metadata.last_known):
         broker = after.brokers[number]
-        if broker.place is Place.PRESENT:
+        if broker.place is LogLocation.PRESENT:
             is_last_resort = number not in metadata.isr and number not in metadata.elr
             lacks_records = broker.log > (Log.TRUNCATED if is_last_resort else Log.COMPLETE)
         else:

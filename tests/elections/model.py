@@ -42,7 +42,7 @@ class Log(IntEnum):
     BEHIND = 2
 
 
-class Place(IntEnum):
+class LogLocation(IntEnum):
     PRESENT = 0
     DETACHED = 1
     """In a directory that may come back."""
@@ -52,18 +52,18 @@ class Place(IntEnum):
 class Broker(NamedTuple):
     process: Process
     log: Log
-    place: Place
+    place: LogLocation
 
     @property
     def is_serving(self) -> bool:
-        return self.process is Process.RUNNING and self.place is Place.PRESENT
+        return self.process is Process.RUNNING and self.place is LogLocation.PRESENT
 
     def truncate(self) -> Broker:
         return Broker(self.process, max(self.log, Log.TRUNCATED), self.place)
 
 
-WITHOUT_LOG = Broker(Process.RUNNING, Log.BEHIND, Place.GONE)
-IN_SYNC = Broker(Process.RUNNING, Log.COMPLETE, Place.PRESENT)
+WITHOUT_LOG = Broker(Process.RUNNING, Log.BEHIND, LogLocation.GONE)
+IN_SYNC = Broker(Process.RUNNING, Log.COMPLETE, LogLocation.PRESENT)
 
 
 class State(NamedTuple):
@@ -182,7 +182,7 @@ class Model:
             yield Event("{} moves the log to its other directory", named, Decision(moved))
             # A fenced broker asks to be unfenced by the same heartbeat.
             decision = decide(metadata, requests.heartbeat, number, BrokerControlState.UNFENCED, (Directory.HOME,))
-            failed = Broker(Process.DEGRADED, broker.truncate().log, Place.DETACHED)
+            failed = Broker(Process.DEGRADED, broker.truncate().log, LogLocation.DETACHED)
             decision = _relabel(decision, number, HOME=Directory.MISSING)
             yield Event("the log directory of {} fails", named, decision, failed, suspects=named)
 
@@ -208,13 +208,15 @@ class Model:
         yield restart("after a kill", broker, same)
         yield restart("after a power failure", broker.truncate(), same)
         yield restart("with an empty disk", WITHOUT_LOG, (Directory.NEW,), HOME=missing, OTHER=missing)
-        if broker.place is Place.DETACHED:
-            present = broker._replace(place=Place.PRESENT)
+        if broker.place is LogLocation.DETACHED:
+            present = broker._replace(place=LogLocation.PRESENT)
             yield restart("with the directory", present, (*same, missing), MISSING=Directory.HOME, HOME=Directory.OTHER)
-        elif broker.place is Place.PRESENT and self._has_two_directories:
+        elif broker.place is LogLocation.PRESENT and self._has_two_directories:
             labels, rest = {"HOME": missing, "OTHER": Directory.HOME}, (Directory.OTHER,)
             # The model has one missing directory for each broker.
-            detached = WITHOUT_LOG if metadata.directory(number) is missing else broker._replace(place=Place.DETACHED)
+            detached = (
+                WITHOUT_LOG if metadata.directory(number) is missing else broker._replace(place=LogLocation.DETACHED)
+            )
             yield restart("without the log's directory", detached, rest, is_stopped, **labels)
             yield restart("with the log moved by hand", broker, rest, is_stopped, **labels)
 
@@ -231,7 +233,7 @@ def apply_event(state: State, event: Event) -> State:
     if event.broker is not None:
         brokers[event.brokers[0]] = event.broker
     for number, broker in enumerate(brokers):
-        if (broker.place is Place.PRESENT) != (number in metadata.replicas):
+        if (broker.place is LogLocation.PRESENT) != (number in metadata.replicas):
             brokers[number] = apply_metadata(metadata, number, broker)
     _accept_permitted_loss(state.metadata, event, brokers)
     min_isr = metadata.min_isr if event.is_read_by_leader else state.leader_min_isr
@@ -255,7 +257,7 @@ def _accept_permitted_loss(before: Metadata, event: Event, brokers: list[Broker]
     (number,) = after.isr
     broker = brokers[number]
     if event.is_unclean_requested and number not in before.isr:
-        place = Place.PRESENT if after.directory(number) in ONLINE else broker.place
+        place = LogLocation.PRESENT if after.directory(number) in ONLINE else broker.place
         brokers[number] = Broker(broker.process, Log.COMPLETE, place)
     elif broker.log is Log.TRUNCATED and (
         event.decision.is_unclean_election or (not after.has_elr and before.isr == after.isr)
@@ -270,10 +272,10 @@ def apply_metadata(metadata: Metadata, number: int, broker: Broker) -> Broker:
         return broker
     if number not in metadata.replicas:
         return WITHOUT_LOG
-    if broker.place is Place.PRESENT:
+    if broker.place is LogLocation.PRESENT:
         return broker
     if metadata.directory(number) in ONLINE or not _is_needed(metadata.to_registration(), number):
-        return Broker(Process.RUNNING, Log.BEHIND, Place.PRESENT)
+        return Broker(Process.RUNNING, Log.BEHIND, LogLocation.PRESENT)
     return broker
 
 

@@ -25,7 +25,7 @@ def test_no_sequence_of_any_length_breaks_a_rule_on_one_broker():
 
 def test_finds_the_election_of_a_replica_that_was_removed_and_added_again(monkeypatch):
     monkeypatch.setattr(PartitionChange, "_keeps_log", lambda change, replica: True)
-    assert explore(2, 1, depth=4, checks=[invariants.check_leader]).violation.startswith("the leader lacks")
+    assert "the leader lacks" in str(explore(2, 1, depth=4, checks=[invariants.check_leader]).violation)
 
 
 def keep_replicas_without_directory(monkeypatch):
@@ -91,4 +91,4 @@ PLANTED = {
 def test_finds_planted_bugs(name, monkeypatch):
     plant, directories, expected = PLANTED[name]
     plant(monkeypatch)
-    assert expected in explore(2, directories, depth=4).violation
+    assert expected in str(explore(2, directories, depth=4).violation)

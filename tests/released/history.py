@@ -92,7 +92,7 @@ def write_members(bootstrap: str) -> None:
     for protocol in PROTOCOLS:
         consumer = group_consumer(bootstrap, f"{protocol}-members", {"group.protocol": protocol})
         consumer.subscribe(["gzip"])
-        consumer.commit(consumer.consume(7, DEADLINE_S)[6], asynchronous=False)
+        consumer.commit(message=consumer.consume(7, DEADLINE_S)[6], asynchronous=False)
         consumer.close()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from typing import cast
 
 import pytest
 
@@ -102,7 +103,7 @@ async def test_internal_topics_follow_the_offsets_topic_on_small_clusters(
     config, controller = load_node_config(file).config, Accepting()
     topics = AutoTopics(lambda: config, controller, ManualClock())
     image = image_of(*(broker_record(number, fenced=each) for number, each in enumerate(fenced)))
-    topics.on_metadata(MetadataDelta(EMPTY_IMAGE), image, None)
+    topics.on_metadata(MetadataDelta(EMPTY_IMAGE), image, cast(LoaderManifest, None))
     await create_and_wait(topics, name)
     settings = {each.name: each.value for each in controller.topic.configs}
     assert (controller.topic.replication_factor, settings.get("min.insync.replicas")) == expected
@@ -113,7 +114,7 @@ async def test_the_reason_for_waiting_clients_lasts_until_the_topic_is_created()
     config = load_node_config().config
     topics = AutoTopics(lambda: config, TooFewBrokers(), ManualClock())
     await create_and_wait(topics, TRANSACTIONS_TOPIC)
-    assert "set transaction.state.log.replication.factor" in topics.why_missing(TRANSACTIONS_TOPIC)
+    assert "set transaction.state.log.replication.factor" in str(topics.why_missing(TRANSACTIONS_TOPIC))
     assert topics.why_missing(OFFSETS_TOPIC) is None
     topics._controller = Accepting()
     await create_and_wait(topics, TRANSACTIONS_TOPIC)

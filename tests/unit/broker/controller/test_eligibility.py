@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from broker.controller import eligibility
@@ -86,7 +88,7 @@ def test_the_replication_factor_of_another_partition_does_not_matter():
     assert (partitions_of(after)[1].isr, partitions_of(after)[1].elr) == ((1,), (2,))
 
 
-LEADERLESS = {"isr": [], "leader": NO_LEADER, "last_known_elr": [2]}
+LEADERLESS: dict[str, Any] = {"isr": [], "leader": NO_LEADER, "last_known_elr": [2]}
 
 
 @pytest.mark.parametrize(
