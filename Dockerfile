@@ -5,7 +5,7 @@
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS build
-# For the compiled helper of protocol/records; the headers of Python are Debian's where the image has Debian's Python.
+# For the C extension of protocol/records; the headers of Python are Debian's where the image has Debian's Python.
 RUN apt-get update \
     && if [ "$(python3 -c 'import sys; print(sys.base_prefix)')" = /usr ]; then headers=libpython3-dev; fi \
     && apt-get install -y --no-install-recommends gcc libc6-dev ${headers:-} \

@@ -1,6 +1,6 @@
 """Build hooks: what an installation brings along, and the optional helper that is compiled for it.
 
-The helper (see tools/build_native.py) is made for a wheel or an editable install. An editable install has it in the
+The extension (see tools/build_native.py) is made for a wheel or an editable install. An editable install has it in the
 checkout. A wheel is made with one of its own, and leaves the checkout as it is: the library there may be another
 installation's, and was perhaps built for another machine.
 """
@@ -58,7 +58,7 @@ class NativeBuildHook(BuildHookInterface):  # type: ignore[misc]
 
 
 def _platform() -> str:
-    """Returns the platform for which the helper was compiled, as names of wheels have it."""
+    """Returns the platform for which the extension was compiled, as names of wheels have it."""
     if sys.platform == "darwin":
         # Python itself may be for an older macOS, and for two kinds of processors.
         return next(platform_tags())

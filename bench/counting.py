@@ -55,7 +55,7 @@ def main() -> None:
         "the append": count_append,
         "error codes of the answer": lambda: count_errors(response, stats.errors),
         "whether its answer is followed": lambda: stats.by_version[13] % FOLLOWED == 1,
-        "the times": lambda: stats.answered(1.0, 1.0001, 1.0003),
+        "the times": lambda: stats.record_response(1.0, 1.0001, 1.0003),
     }
     total = 0.0
     for name, step in steps.items():

@@ -33,7 +33,7 @@ class Endpoint(NamedTuple):
 
     @property
     def address(self) -> str:
-        return f"{_bracketed(self.host or '')}:{self.port}"
+        return f"{_bracket_ipv6(self.host or '')}:{self.port}"
 
     def __str__(self) -> str:
         return f"{self.listener_name}://{self.address}"
@@ -44,7 +44,7 @@ class HostPort(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return f"{_bracketed(self.host)}:{self.port}"
+        return f"{_bracket_ipv6(self.host)}:{self.port}"
 
 
 class Voter(NamedTuple):
@@ -53,7 +53,7 @@ class Voter(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return f"{self.id}@{_bracketed(self.host)}:{self.port}"
+        return f"{self.id}@{_bracket_ipv6(self.host)}:{self.port}"
 
 
 def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, str]) -> list[Endpoint]:
@@ -158,7 +158,7 @@ def _parse_address(key: str, entry: str, address: str, form: str) -> tuple[str, 
     return match.group(1), int(match.group(2))
 
 
-def _bracketed(host: str) -> str:
+def _bracket_ipv6(host: str) -> str:
     return f"[{host}]" if ":" in host else host
 
 

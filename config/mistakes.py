@@ -29,7 +29,7 @@ def unknown_key_warning(name: str, value: str, source: str) -> str:
     """Returns a warning about an unknown key. `source` follows the name, and says where the key was set."""
     if zookeeper_keys([name]):
         return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
-    similar = similar_key(_assigned(name, value) or name)
+    similar = similar_key(_assigned_variable(name, value) or name)
     return f"unknown key {name}{source}" + (f"; did you mean {similar}?" if similar else "")
 
 
@@ -38,7 +38,7 @@ def misspelt_folders(config: NodeConfig) -> list[str]:
     node would create an empty cluster instead of opening its data."""
     found = []
     for name in unknown_keys(config):
-        meant = similar_key(_assigned(name, config.original[name]) or name)
+        meant = similar_key(_assigned_variable(name, config.original[name]) or name)
         if meant in PATH_KEYS and config.sources.get(meant, BUILT_IN) == BUILT_IN:
             found.append(f"unknown key {name}{config.describe_source(name)}; did you mean {meant}? It is not set")
     return found
@@ -89,7 +89,7 @@ def similar_key(name: str) -> str | None:
     return matches[0] if matches else None
 
 
-def _assigned(name: str, value: str) -> str | None:
+def _assigned_variable(name: str, value: str) -> str | None:
     """Returns the variable in a line such as `export KAFKA_LOG_DIRS=/data`, whose first word was parsed as the key."""
     match = _ASSIGNMENT.match(value) if name.lower() in _SHELL_WORDS else None
     return match.group(1) if match else None

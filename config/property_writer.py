@@ -25,11 +25,11 @@ def settings_to_write(config: NodeConfig) -> str:
 
 
 def as_properties(settings: Mapping[str, str]) -> str:
-    lines = (f"{_escaped(key, is_key=True)}={_escaped(settings[key])}\n" for key in sorted(settings))
+    lines = (f"{_escape(key, is_key=True)}={_escape(settings[key])}\n" for key in sorted(settings))
     return "".join(lines)
 
 
-def _escaped(text: str, *, is_key: bool = False) -> str:
+def _escape(text: str, *, is_key: bool = False) -> str:
     """Escapes as little as possible, because people read and search the file."""
     written = []
     for position, character in enumerate(text):

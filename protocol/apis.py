@@ -251,7 +251,7 @@ def response_class(key: int) -> type[Message]:
 
 
 def request_header_version(key: int, version: int) -> int:
-    """Returns the version of a request's header. It is known also for versions that are not served, since a server
+    """Returns the version of a request's header. It is known also for versions that are not supported, since a server
     reads the header before it refuses."""
     return 2 if APIS[key].is_flexible(version) else 1
 

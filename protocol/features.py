@@ -241,18 +241,18 @@ def unserved_levels(finalized: Iterable[tuple[str, int]]) -> list[str]:
     if too_low:
         flags = " ".join(f"--feature {name}={served[name].min}" for name, _ in too_low)
         problems.append(
-            f"The cluster's {_listed(too_low)} is older than what this node reads. Raise it with the software that "
+            f"The cluster's {_join(too_low)} is older than what this node reads. Raise it with the software that "
             f"wrote it: kafka-features --bootstrap-server HOST:PORT upgrade {flags}"
         )
     if too_high:
         flags = " ".join(f"--feature {name}={served[name].max}" for name, _ in too_high)
         problems.append(
-            f"The cluster has finalized {_listed(too_high)}, above what this node serves. Lower the levels while the "
+            f"The cluster has finalized {_join(too_high)}, above what this node serves. Lower the levels while the "
             f"software that raised them runs (start it once more if it does not): "
             f"kafka-features --bootstrap-server HOST:PORT downgrade {flags}"
         )
     return problems
 
 
-def _listed(levels: Iterable[tuple[str, int]]) -> str:
+def _join(levels: Iterable[tuple[str, int]]) -> str:
     return ", ".join(f"{name} {level}" for name, level in levels)

@@ -44,7 +44,7 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
             f"{config.directory}/meta.properties"
         )
         remedy = ": either the directory is wrong, or the address in controller.quorum.bootstrap.servers or .voters"
-        _refused(quorum, node, cause, remedy, log_after_s=0.0)
+        _report_refusal(quorum, node, cause, remedy, log_after_s=0.0)
     elif error == ErrorCode.INVALID_VOTER_KEY:
         voter = quorum.membership.voters.get(node.id)
         if voter is None or voter.key.directory_id is None:
@@ -52,16 +52,16 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
         else:
             cause = f"does not have the directory.id that this node expects, {_text(voter.key.directory_id)}"
             remedy = _SAME_VOTERS
-        _refused(quorum, node, cause, remedy)
+        _report_refusal(quorum, node, cause, remedy)
     else:
-        _refused(quorum, node, f"rejects a request from this node: {error.name}")
+        _report_refusal(quorum, node, f"rejects a request from this node: {error.name}")
     return False
 
 
 def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
     """Reports a node that is in an older epoch. If it belongs to this quorum at all, it learns of the newer epoch
     through an election. Returns False, like `on_refusal`."""
-    _refused(
+    _report_refusal(
         quorum,
         node,
         "is behind the epoch of the quorum that this node has seen",
@@ -105,7 +105,7 @@ def on_candidate(quorum: Quorum, candidate: ReplicaKey) -> None:
         )
         remedy = _SAME_VOTERS
     else:
-        cause = f"wants to lead the quorum, which consists of {_listed(voters.ids)} as this node knows it"
+        cause = f"wants to lead the quorum, which consists of {_format_ids(voters.ids)} as this node knows it"
         is_static = quorum.membership.kraft_version == 0
         remedy = ": controller.quorum.voters has to be the same on all nodes" if is_static else _SAME_VOTERS
     _report(quorum, "candidate", candidate.id, cause, remedy)
@@ -133,8 +133,8 @@ def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None
                     "controller %d leads a quorum of %s, and controller.quorum.voters of this node names %s: it has to "
                     "be the same on all nodes",
                     message.leader_id,
-                    _listed(leaders),
-                    _listed(own),
+                    _format_ids(leaders),
+                    _format_ids(own),
                 )
 
 
@@ -169,11 +169,13 @@ def _report(quorum: Quorum, what: str, controller_id: int, cause: str, remedy: s
     quorum.peer_errors.report((what, controller_id), f"controller {controller_id}", cause, detail=remedy)
 
 
-def _listed(voter_ids: Sequence[int]) -> str:
+def _format_ids(voter_ids: Sequence[int]) -> str:
     return ", ".join(map(str, voter_ids))
 
 
-def _refused(quorum: Quorum, node: Node, cause: str, remedy: str = "", *, log_after_s: float = LOG_AFTER_S) -> None:
+def _report_refusal(
+    quorum: Quorum, node: Node, cause: str, remedy: str = "", *, log_after_s: float = LOG_AFTER_S
+) -> None:
     quorum.connections.refused(node)
     quorum.peer_errors.report(_refusal_of(node), str(node), cause, detail=remedy, log_after_s=log_after_s)
 

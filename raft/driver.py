@@ -283,7 +283,7 @@ class RaftDriver:
         return 0.0 if quorum.is_leader else self._clock.monotonic() - quorum.leader_heard_ms / 1000
 
     @property
-    def answering_leader_id(self) -> int | None:
+    def responsive_leader_id(self) -> int | None:
         """The leader, unless it has been silent for longer than the fetch timeout. A voter that cannot win an election
         goes back to its last known leader, so `leader_and_epoch` may name a dead one."""
         leader_id = self.leader_and_epoch.leader_id

@@ -91,7 +91,7 @@ LOG_INTERVAL_MS: Final = 60_000
 EARLY_TRIES_MAX: Final = 10  # per epoch; each refused connection counts as one
 
 
-def _numbered(servers: Sequence[Address]) -> list[Node]:
+def _number_servers(servers: Sequence[Address]) -> list[Node]:
     return [Node(_FIRST_BOOTSTRAP_ID - index, *address) for index, address in enumerate(servers)]
 
 
@@ -141,7 +141,7 @@ class Quorum:
 
     def _bootstrap_nodes(self) -> Sequence[Node]:
         if self.config.bootstrap_servers:
-            return _numbered(self.config.bootstrap_servers)
+            return _number_servers(self.config.bootstrap_servers)
         nodes = (self.membership.static_voters.node(voter, self.config.listener_name) for voter in self._static_peers())
         return [node for node in nodes if node is not None]
 
@@ -264,7 +264,7 @@ class Quorum:
             case KRaftVersionRequested():
                 self.upgrade_error = membership.on_kraft_version_requested(self, event)
             case BootstrapServersChanged():
-                self.connections.set_bootstrap_servers(_numbered(event.servers))
+                self.connections.set_bootstrap_servers(_number_servers(event.servers))
             case VotersLost():
                 membership.on_voters_lost(self, event)
             case ShutdownRequested():

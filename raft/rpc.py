@@ -334,9 +334,9 @@ def _message(error: ErrorCode, message: str | None) -> str | None:
 
 def describe_quorum_error(error: ErrorCode, request: DescribeQuorumRequest | None = None) -> DescribeQuorumResponse:
     """Returns the error for each requested partition, or for the metadata partition."""
-    asked = [(TOPIC, [PARTITION])]
+    requested = [(TOPIC, [PARTITION])]
     if request is not None:
-        asked = [(t.topic_name, [p.partition_index for p in t.partitions]) for t in request.topics]
+        requested = [(t.topic_name, [p.partition_index for p in t.partitions]) for t in request.topics]
     topics = [
         DescribeQuorumResponse.TopicData(
             topic_name=topic,
@@ -347,7 +347,7 @@ def describe_quorum_error(error: ErrorCode, request: DescribeQuorumRequest | Non
                 for index in partitions
             ],
         )
-        for topic, partitions in asked
+        for topic, partitions in requested
     ]
     return DescribeQuorumResponse(topics=topics)
 

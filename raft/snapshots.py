@@ -197,7 +197,7 @@ def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[C
     records: list[ControlRecord] = []
     for batch in intact_batches(snapshot_id, content):
         if batch.is_control:
-            records += _checked(snapshot_id, batch)
+            records += _control_records(snapshot_id, batch)
     if not records or not isinstance(records[0].message, SnapshotHeaderRecord):
         raise SnapshotError(f"{file_name(snapshot_id)} does not begin with a header")
     return records
@@ -210,11 +210,11 @@ def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
         batch = next(iter_batches(memoryview(head), partial_tail=True))
     except (StopIteration, DecodeError):
         raise SnapshotError(f"{file_name(raw.snapshot_id)} does not begin with a batch") from None
-    records = _checked(raw.snapshot_id, batch) if batch.is_control else []
+    records = _control_records(raw.snapshot_id, batch) if batch.is_control else []
     return _header(raw.snapshot_id, records).last_contained_log_timestamp
 
 
-def _checked(snapshot_id: OffsetAndEpoch, batch: RecordBatch) -> list[ControlRecord]:
+def _control_records(snapshot_id: OffsetAndEpoch, batch: RecordBatch) -> list[ControlRecord]:
     try:
         return control_records(batch)
     except DecodeError as error:

@@ -557,7 +557,7 @@ class LogDirectories:
 
     def begin_checkpoint(self, directory: LogDirectory) -> CheckpointJob | None:
         """Returns a job that writes the recorded offsets, or None if earlier jobs already cover them."""
-        if directory.asked_changes == directory.changes and not directory.is_checkpoint_due:
+        if directory.requested_changes == directory.changes and not directory.is_checkpoint_due:
             return None
         return self._checkpoint(directory)
 
@@ -582,7 +582,7 @@ class LogDirectories:
         return self._checkpoint(directory)
 
     def _checkpoint(self, directory: LogDirectory) -> CheckpointJob:
-        directory.asked_changes = directory.changes
+        directory.requested_changes = directory.changes
         return CheckpointJob(self._files, directory)
 
     def begin_checkpoint_high_watermarks(

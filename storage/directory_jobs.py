@@ -56,7 +56,7 @@ class LogDirectory:
         self.first_dirty_offsets: dict[TopicPartition, int] = {}
         self.changes = 0
         """How often one of the three above has changed."""
-        self.asked_changes = 0
+        self.requested_changes = 0
         """How many of the changes the jobs made so far will write."""
         self.written_changes = -1
         """How many of them are on disk."""

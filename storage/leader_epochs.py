@@ -48,7 +48,7 @@ class LeaderEpochs:
         del epochs[keep:], start_offsets[keep:]
         epochs.append(epoch)
         start_offsets.append(start_offset)
-        self._changed()
+        self._on_change()
         return True
 
     def end_offset_for(self, epoch: int, log_end_offset: int) -> OffsetAndEpoch:
@@ -73,7 +73,7 @@ class LeaderEpochs:
         keep = bisect_left(self._start_offsets, end_offset)
         if keep < len(self._epochs):
             del self._epochs[keep:], self._start_offsets[keep:]
-            self._changed()
+            self._on_change()
 
     def truncate_from_start(self, start_offset: int) -> None:
         """Forgets epochs that ended before the new start; the one it falls into starts there now."""
@@ -82,13 +82,13 @@ class LeaderEpochs:
             return
         del self._epochs[:slot], self._start_offsets[:slot]
         self._start_offsets[0] = start_offset
-        self._changed()
+        self._on_change()
 
     def clear(self) -> None:
         if self._epochs:
             self._epochs.clear()
             self._start_offsets.clear()
-            self._changed()
+            self._on_change()
 
     @property
     def earliest(self) -> EpochEntry | None:
@@ -102,7 +102,7 @@ class LeaderEpochs:
         """The epoch before the last one."""
         return self._epochs[-2] if len(self._epochs) > 1 else None
 
-    def _changed(self) -> None:
+    def _on_change(self) -> None:
         self.latest = self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
         self.dirty = True
 

@@ -190,7 +190,7 @@ class ReadableLog:
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their
         markers."""
-        return _aborted(self.segments, start_offset, upper_bound_offset)
+        return _collect_aborted(self.segments, start_offset, upper_bound_offset)
 
     def aborted_in(self, log_slice: LogSlice, start_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
@@ -200,7 +200,7 @@ class ReadableLog:
         bound = segments[number].offset_index.upper_bound_offset(log_slice.position + log_slice.size)
         if bound is None:
             bound = segments[number + 1].base_offset if number + 1 < len(segments) else self.log_end_offset
-        return _aborted(segments, start_offset, bound)
+        return _collect_aborted(segments, start_offset, bound)
 
     def offset_for_timestamp(
         self, timestamp: int, *, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES
@@ -253,7 +253,9 @@ def floor_of(segments: Sequence[Segment], offset: int) -> int:
     return max(bisect_right(segments, offset, key=_BASE_OFFSET) - 1, 0)
 
 
-def _aborted(segments: Sequence[Segment], start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
+def _collect_aborted(
+    segments: Sequence[Segment], start_offset: int, upper_bound_offset: int
+) -> list[AbortedTransaction]:
     found: list[AbortedTransaction] = []
     for segment in segments[floor_of(segments, start_offset) :]:
         if segment.aborted:

@@ -37,7 +37,7 @@ def first_at_or_after(
             if batch.max_timestamp >= timestamp:
                 for record in _records(batch, max_decompressed_bytes):
                     if record.timestamp >= timestamp and record.offset >= start_offset:
-                        return _found(batch, record)
+                        return _timestamp_and_offset(batch, record)
     return None
 
 
@@ -53,11 +53,11 @@ def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int)
             if batch.max_timestamp == timestamp:
                 for record in _records(batch, max_decompressed_bytes):
                     if record.timestamp == timestamp:
-                        return _found(batch, record)
+                        return _timestamp_and_offset(batch, record)
     return None
 
 
-def _found(batch: RecordBatch, record: Record) -> TimestampAndOffset:
+def _timestamp_and_offset(batch: RecordBatch, record: Record) -> TimestampAndOffset:
     epoch = batch.partition_leader_epoch
     return TimestampAndOffset(record.timestamp, record.offset, epoch if epoch >= 0 else None)
 

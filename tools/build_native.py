@@ -48,7 +48,7 @@ def build_native(root: Path, target: Path | None = None) -> Path | None:
 
 
 def _report(text: str) -> None:
-    sys.stderr.write(f"barnabas: no new compiled helper; without one the pure version will be used: {text}\n")
+    sys.stderr.write(f"barnabas: no new C extension; without one the pure version will be used: {text}\n")
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ class ListenerKind(Enum):
 
 
 class ListenerAcls(NamedTuple):
-    """The required ACLs on each kind of listener; None where the API is not served."""
+    """The required ACLs on each kind of listener; None where the API is not supported."""
 
     broker: RequiredAcls | None = None
     controller: RequiredAcls | None = None
@@ -70,7 +70,7 @@ class Api:
 
     def required_acls(self, kind: ListenerKind) -> RequiredAcls:
         required = self.served.at(kind)
-        assert required is not None, f"{self.name} is not served on listeners of a {kind.value}"
+        assert required is not None, f"{self.name} is not supported on listeners of a {kind.value}"
         return required
 
     def dispatcher_acls(self, kind: ListenerKind) -> tuple[RequiredAcl, ...]:

@@ -103,7 +103,7 @@ class Charges:
             (quotas.fetch, quotas.fetch.record(*self.client, size)), (quotas.request, request_ms)
         )
 
-    def answered(self, reported_ms: int) -> int:
+    def charge_response(self, reported_ms: int) -> int:
         """Charges the client once, and returns the throttle time in ms. `reported_ms` is the one already in the
         response."""
         quotas = self._quotas
@@ -117,7 +117,7 @@ class Charges:
             return self._longest_throttle_ms((quotas.produce, self._charge_produce()), (quotas.request, request_ms))
         return self._longest_throttle_ms((quotas.mutations, reported_ms), (quotas.request, request_ms))
 
-    def unanswered(self) -> int:
+    def charge_without_response(self) -> int:
         """Like `answered`, for a Produce with acks=0. Only its bytes are charged, not its time."""
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
@@ -160,7 +160,7 @@ def apply_throttle(
     """Charges the client, throttles its connection if necessary, and returns the response with the throttle time."""
     charges = context.charges
     assert charges is not None
-    throttle_ms = charges.answered(getattr(response, _FIELD, 0))
+    throttle_ms = charges.charge_response(getattr(response, _FIELD, 0))
     if not throttle_ms:
         return response
     context.connection.throttle(throttle_ms)

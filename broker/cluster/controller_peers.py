@@ -13,7 +13,7 @@ from typing import Final
 
 from broker.cluster.envelope import is_of_follower, read_response, wrap
 from broker.environment.environment import Clock, Random
-from broker.environment.time_slicing import result_of
+from broker.environment.time_slicing import compute_in_slices
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
@@ -74,7 +74,7 @@ class ControllerPeers:
         """Returns the response, even if it has an error."""
         response = await self._send(wrap(request, version, origin), ConnectionPurpose.FORWARDING)
         assert isinstance(response, EnvelopeResponse)
-        return await result_of(read_response(response, request, version), self._clock)
+        return await compute_in_slices(read_response(response, request, version), self._clock)
 
     def close(self) -> None:
         for peer in self._peers.values():

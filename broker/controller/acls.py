@@ -66,12 +66,12 @@ def delete_acls(view: ControllerView, request: DeleteAclsRequest) -> Steps[Contr
     if sum(each.resource_name_filter is None and each.principal_filter is None for each in request.filters) > WIDE_MAX:
         problem = f"More than {WIDE_MAX} filters name neither a resource nor a user."
         raise ApiError(ErrorCode.INVALID_REQUEST, problem)
-    for asked in request.filters:
+    for requested in request.filters:
         yield
         result = DeleteAclsResponse.DeleteAclsFilterResult(error_message=None)
         response.filter_results.append(result)
         try:
-            found = yield from acls.select(_filter(asked))
+            found = yield from acls.select(_filter(requested))
         except ApiError as error:
             result.error_code, result.error_message = error.code, error.message
             continue
@@ -141,8 +141,8 @@ def _problem_with(acl: Acl) -> str | None:
     return None
 
 
-def _filter(asked: DeleteAclsRequest.DeleteAclsFilter) -> AclFilter:
-    found = AclFilter.of(asked)
+def _filter(requested: DeleteAclsRequest.DeleteAclsFilter) -> AclFilter:
+    found = AclFilter.of(requested)
     is_known = (
         found.resource_type in _RESOURCES | {ANY}
         and found.pattern_type in frozenset(PatternType)

@@ -142,7 +142,7 @@ class BrokerSessions:
 
     def fence(self, incarnation: BrokerIncarnation, reason: str) -> None:
         self._heartbeats.expire(incarnation)
-        broker = self._unfenced(incarnation)
+        broker = self._unfenced_broker(incarnation)
         if broker is None:
             return
         if broker.incarnation_id == self._local_incarnation:
@@ -152,14 +152,14 @@ class BrokerSessions:
         logger.warning("Fencing broker %d: %s.", broker.id, reason)
         self._controller.do(self._leave(incarnation))
 
-    def _unfenced(self, incarnation: BrokerIncarnation) -> BrokerRegistration | None:
+    def _unfenced_broker(self, incarnation: BrokerIncarnation) -> BrokerRegistration | None:
         broker = self._controller.view.image.cluster.brokers.get(incarnation.id)
         return None if broker is None or broker.epoch != incarnation.epoch or broker.fenced else broker
 
     def _leave(self, incarnation: BrokerIncarnation) -> Steps[None]:
         """Removes the broker from its partitions in batches, interleaved with other requests, and fences it with the
         last batch. So a controller that takes over in between still finds a broker to fence."""
-        broker = self._unfenced(incarnation)
+        broker = self._unfenced_broker(incarnation)
         if broker is None:
             return
         view = self._controller.view

@@ -107,7 +107,7 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
         key: operate(view.rules, resource.type, key, operation, value, current.get(key))
         for key, (operation, value) in operations.items()
     }
-    records = _changed(resource, current, new_values)
+    records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
     return records
@@ -120,7 +120,7 @@ def set_records(view: ControllerView, resource: ConfigResource, operations: Oper
         for key, (operation, value) in operations.items()
     }
     _validate(view, resource, {}, new_values)
-    return _changed(resource, {}, new_values)
+    return _change_records(resource, {}, new_values)
 
 
 def _replaced_records(
@@ -128,7 +128,7 @@ def _replaced_records(
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
     new_values = {**config, **{key: None for key in current if key not in config}}
-    records = _changed(resource, current, new_values)
+    records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
     return records
@@ -187,7 +187,7 @@ def operate(
     return ",".join(entries)
 
 
-def _changed(
+def _change_records(
     resource: ConfigResource, current: Mapping[str, str], new_values: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     return [

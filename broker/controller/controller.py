@@ -420,8 +420,8 @@ def _is_late(request: Message) -> bool:
     """Whether the request's timeout is already over. An empty request cannot time out."""
     if not isinstance(request, _WITH_DEADLINE) or request.timeout_ms > 0:
         return False
-    asked = request.topic_partitions if isinstance(request, ElectLeadersRequest) else request.topics
-    return asked != [] or bool(getattr(request, "topic_names", None))
+    requested = request.topic_partitions if isinstance(request, ElectLeadersRequest) else request.topics
+    return requested != [] or bool(getattr(request, "topic_names", None))
 
 
 _HANDLERS: Final[Mapping[type[Message], Handler]] = {

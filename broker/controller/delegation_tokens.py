@@ -70,7 +70,7 @@ def renew_delegation_token(
 ) -> ControllerResult[RenewDelegationTokenResponse]:
     try:
         settings = _settings(view)
-        token_id, token = _found(view, settings, request.hmac)
+        token_id, token = _find_token(view, settings, request.hmac)
         if has_expired(token, now_ms):
             raise ApiError(ErrorCode.DELEGATION_TOKEN_EXPIRED)
         _check_renewer(token, requester)
@@ -89,7 +89,7 @@ def expire_delegation_token(
 ) -> ControllerResult[ExpireDelegationTokenResponse]:
     """A negative period ends the token at once, also one that has expired."""
     try:
-        token_id, token = _found(view, _settings(view), request.hmac)
+        token_id, token = _find_token(view, _settings(view), request.hmac)
         _check_renewer(token, requester)
         if request.expiry_time_period_ms < 0:
             record = (RemoveDelegationTokenRecord(token_id=token_id), 0)
@@ -122,7 +122,7 @@ def _settings(view: ControllerView) -> TokenSettings:
     return view.settings.tokens
 
 
-def _found(view: ControllerView, settings: TokenSettings, shown: bytes) -> tuple[str, DelegationToken]:
+def _find_token(view: ControllerView, settings: TokenSettings, shown: bytes) -> tuple[str, DelegationToken]:
     tokens = view.image.delegation_tokens.tokens
     token_id = settings.secret.find(tokens, shown)
     if token_id is None:

@@ -113,7 +113,7 @@ def _check_level(
     for who, supported in _supporters(view, context):
         range_ = supported.get(name, DISABLED)
         if not range_.includes(level):
-            what = f"serves {range_} only" if range_.max > 0 else "does not serve this feature"
+            what = f"serves {range_} only" if range_.max > 0 else "does not support this feature"
             raise _invalid(name, level, f"{who} {what}.")
     if level < current and upgrade_type == UpgradeType.UPGRADE:
         raise _invalid(name, level, f"That is a downgrade from {current}, which must be requested explicitly.")

@@ -151,21 +151,27 @@ class PartitionChangeLogger:
 
     def _on_move(self, topic: str, before: PartitionRegistration, record: PartitionChangeRecord) -> None:
         number = record.partition_id
-        removing = _changed(before.removing_replicas, record.removing_replicas)
-        adding = _changed(before.adding_replicas, record.adding_replicas)
+        removing = _apply_change(before.removing_replicas, record.removing_replicas)
+        adding = _apply_change(before.adding_replicas, record.adding_replicas)
         # During a reassignment new replicas stand before those to be removed, so the old order is known only at its
         # beginning.
         old = before.replicas
         if before.is_reassigning:
             old = tuple(sorted(without(old, before.adding_replicas)))
-        new = without(_changed(before.replicas, record.replicas), removing)
+        new = without(_apply_change(before.replicas, record.replicas), removing)
         if removing or adding:
             if new != without(before.replicas, before.removing_replicas):
-                self._begun.log_change("%s-%d is being moved from %s to %s.", topic, number, _listed(old), _listed(new))
+                self._begun.log_change(
+                    "%s-%d is being moved from %s to %s.", topic, number, _format_ids(old), _format_ids(new)
+                )
         elif before.is_reassigning and set(new) == set(old):
-            self._cancelled.log_change("The move of %s-%d is cancelled: it stays on %s.", topic, number, _listed(new))
+            self._cancelled.log_change(
+                "The move of %s-%d is cancelled: it stays on %s.", topic, number, _format_ids(new)
+            )
         elif new != old:
-            self._done.log_change("%s-%d has been moved from %s to %s.", topic, number, _listed(old), _listed(new))
+            self._done.log_change(
+                "%s-%d has been moved from %s to %s.", topic, number, _format_ids(old), _format_ids(new)
+            )
 
 
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
@@ -185,7 +191,7 @@ def _leader(broker_id: int) -> str:
     return "nobody" if broker_id == NO_LEADER else f"broker {broker_id}"
 
 
-def _listed(brokers: Sequence[int]) -> str:
+def _format_ids(brokers: Sequence[int]) -> str:
     return ", ".join(map(str, brokers))
 
 
@@ -216,5 +222,5 @@ def reason_of(request: Message) -> str:
             return f"by {type(request).__name__}"
 
 
-def _changed(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[int, ...]:
+def _apply_change(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[int, ...]:
     return current if change is None else tuple(change)

@@ -26,7 +26,7 @@ from raft.driver import RaftDriver
 if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
 
-ANSWERED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, apis.REMOVE_RAFT_VOTER})
+HANDLED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, apis.REMOVE_RAFT_VOTER})
 """Brokers forward these too."""
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
 """A node without an authorizer rejects these."""
@@ -67,12 +67,12 @@ class ControllerRequests:
     def handle(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
         """Starts the request at once. The future has the response, or ApiError: NOT_CONTROLLER where this controller is
         not active."""
-        if request.SPEC.key in ANSWERED_BY_RAFT:
+        if request.SPEC.key in HANDLED_BY_RAFT:
             return self.handle_raft(request, version, origin)
         authorizer = self._authorizer
         if authorizer is None:
             if request.SPEC.key in CHANGES_OF_ACLS:
-                return _failed(ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer"))
+                return _failed_future(ApiError(ErrorCode.SECURITY_DISABLED, "there is no authorizer"))
             return self._decide(request, version, origin)
         from broker.controller.authorization import Requester, authorize  # only needed with an authorizer
 
@@ -80,7 +80,7 @@ class ControllerRequests:
             self._check(request, origin)
             permit = authorize(request, Requester(authorizer, origin), self._controller.image)
         except ApiError as error:
-            return _failed(error)
+            return _failed_future(error)
         if permit is None:
             return self._decide(request, version, origin)
         left, finish = permit
@@ -106,7 +106,7 @@ class ControllerRequests:
         try:
             self._check(request, origin)
         except ApiError as error:
-            return _failed(error)
+            return _failed_future(error)
         if self._controller.is_active:
             self._watch.heard(BrokerIncarnation(request.broker_id, request.broker_epoch), connection)
         return self._controller.handle(request, version, origin.principal)
@@ -118,7 +118,7 @@ class ControllerRequests:
         try:
             self._check(request, origin)
         except ApiError as error:
-            return _failed(error)
+            return _failed_future(error)
         return self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
 
     def _check(self, request: Message, origin: Origin) -> None:
@@ -127,7 +127,7 @@ class ControllerRequests:
             check(self._authorizer, origin, self._needs.get(request.SPEC.key, ()), request)
 
 
-def _failed(error: ApiError) -> asyncio.Future[Message]:
+def _failed_future(error: ApiError) -> asyncio.Future[Message]:
     refused: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
     refused.set_exception(error)
     return refused

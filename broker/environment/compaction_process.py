@@ -19,7 +19,7 @@ import msgspec
 
 from protocol.errors import StorageError
 from storage.compaction.compact import compact
-from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, framed
+from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, frame_message
 from storage.compaction.throttle import Throttle
 from storage.files import DiskFiles
 from storage.leftovers import remove_cleaned
@@ -109,7 +109,7 @@ def _read(size: int) -> bytes:
 
 
 def _send(report: Replacement | CompactionResult | str) -> None:
-    rest = memoryview(framed(report))
+    rest = memoryview(frame_message(report))
     try:
         while rest:
             rest = rest[os.write(CHANNEL, rest) :]

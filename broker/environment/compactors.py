@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, Protocol, TypeAlias
 import msgspec
 
 from broker.environment.child_process import start_child_process
-from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, framed
+from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, frame_message
 
 if TYPE_CHECKING:
     from broker.environment.environment import Environment, Executor
@@ -83,7 +83,7 @@ class CompactorProcess:
             await self._start()
         assert self._writer is not None
         try:
-            self._writer.write(framed(job))
+            self._writer.write(frame_message(job))
             await self._writer.drain()
         except ConnectionError:
             raise await self._exit_error() from None
@@ -120,7 +120,7 @@ class CompactorProcess:
 
     def limit(self, bytes_per_second: float) -> None:
         if self._writer is not None:
-            self._writer.write(framed(bytes_per_second))
+            self._writer.write(frame_message(bytes_per_second))
 
     async def end(self) -> None:
         process = self._process

@@ -83,7 +83,7 @@ class RequestStats:
             self.throttled = DurationHistogram()
         self.throttled.add(duration_s)
 
-    def answered(self, received_s: float, started_s: float, now_s: float) -> None:
+    def record_response(self, received_s: float, started_s: float, now_s: float) -> None:
         """Counts a request that was answered without waiting."""
         # `DurationHistogram.add` inlined three times, as calls would double the cost. Only the total keeps a sum.
         total, total_s = self.total, now_s - received_s

@@ -77,7 +77,7 @@ def run_until(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
     return True
 
 
-def done(steps: Generator[None, None, T]) -> T:
+def run_to_completion(steps: Generator[None, None, T]) -> T:
     """Runs such a generator to completion without pausing, and returns its result."""
     while True:
         try:
@@ -93,7 +93,7 @@ async def in_slices(steps: Iterator[None], clock: Clock) -> None:
         await asyncio.sleep(0)
 
 
-async def result_of(steps: Generator[None, None, T], clock: Clock) -> T:
+async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
     """As `in_slices`, for work with a result."""
     results: list[T] = []
 

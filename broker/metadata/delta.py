@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Mapping
 from typing import Any, Final
 
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import (
     Acl,
     AclsImage,
@@ -119,7 +119,7 @@ class MetadataDelta:
         self.delegation_tokens().finish_snapshot()
 
     def apply(self, provenance: MetadataProvenance) -> MetadataImage:
-        return done(self.apply_in_steps(provenance))
+        return run_to_completion(self.apply_in_steps(provenance))
 
     def apply_in_steps(self, provenance: MetadataProvenance) -> Generator[None, None, MetadataImage]:
         """Makes the next image, yielding after each topic, configuration and quota."""

@@ -77,8 +77,8 @@ async def encode_in_parts(
     clock: Clock,
 ) -> EncodedResponse:
     """Builds and encodes a long response over several loop iterations."""
-    answer = LongResponse(response_of([]), version, clock)
+    long_response = LongResponse(response_of([]), version, clock)
     for some in portions(things, THINGS_AT_ONCE):
         elements = elements_of(some)
-        await answer.add(response_of(elements), len(elements))
-    return answer.encoded()
+        await long_response.add(response_of(elements), len(elements))
+    return long_response.encoded()

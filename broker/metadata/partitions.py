@@ -70,10 +70,10 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
             replicas=replicas,
             directories=directories,
             isr=self.isr if record.isr is None else tuple(record.isr),
-            removing_replicas=_changed(self.removing_replicas, record.removing_replicas),
-            adding_replicas=_changed(self.adding_replicas, record.adding_replicas),
-            elr=_changed(self.elr, record.eligible_leader_replicas),
-            last_known_elr=_changed(self.last_known_elr, record.last_known_elr),
+            removing_replicas=_apply_change(self.removing_replicas, record.removing_replicas),
+            adding_replicas=_apply_change(self.adding_replicas, record.adding_replicas),
+            elr=_apply_change(self.elr, record.eligible_leader_replicas),
+            last_known_elr=_apply_change(self.last_known_elr, record.last_known_elr),
             leader=record.leader if leader_changed else self.leader,
             leader_recovery_state=(
                 self.leader_recovery_state
@@ -136,7 +136,7 @@ def without(replicas: Sequence[int], removed: Collection[int]) -> tuple[int, ...
     return tuple(replica for replica in replicas if replica not in removed)
 
 
-def _changed(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[int, ...]:
+def _apply_change(current: tuple[int, ...], change: Sequence[int] | None) -> tuple[int, ...]:
     return current if change is None else tuple(change)
 
 

@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.environment.environment import Clock
-from broker.environment.time_slicing import done, in_slices
+from broker.environment.time_slicing import in_slices, run_to_completion
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 
@@ -47,7 +47,7 @@ def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock
     """Applies `count` changes, either immediately or through the returned work."""
     if count > CHANGES_AT_ONCE:
         return lambda: in_slices(steps, clock)
-    done(steps)
+    run_to_completion(steps)
     return None
 
 

@@ -324,7 +324,7 @@ class MetadataRange:
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:
         self._log = log
-        self._asked = (start_offset, max_bytes, end_offset)
+        self._requested = (start_offset, max_bytes, end_offset)
         try:
             self._slice: LogSlice | None = log.read(start_offset, max_bytes, max_offset=end_offset, wait=False)
         except BlockingIOError:
@@ -332,16 +332,16 @@ class MetadataRange:
 
     @property
     def base_offset(self) -> int:
-        return self._located().first_offset
+        return self._locate().first_offset
 
     def read_nowait(self) -> Buffer | None:
         return None if self._slice is None else self._slice.read_nowait()
 
     def read(self) -> Buffer:
-        return self._located().read()
+        return self._locate().read()
 
-    def _located(self) -> LogSlice:
+    def _locate(self) -> LogSlice:
         if self._slice is None:
-            start_offset, max_bytes, end_offset = self._asked
+            start_offset, max_bytes, end_offset = self._requested
             self._slice = self._log.read(start_offset, max_bytes, max_offset=end_offset)
         return self._slice

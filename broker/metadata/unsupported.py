@@ -56,7 +56,7 @@ def activation_problems(image: MetadataImage, bootstrap: BootstrapMetadata) -> l
 
 
 def level_refusals(features: FeaturesImage) -> list[str]:
-    """Says which levels of the cluster this node does not serve, and what to do about each."""
+    """Says which levels of the cluster this node does not support, and what to do about each."""
     levels = list(features.finalized.items())
     if features.metadata_version_level is not None:
         levels.append((METADATA_VERSION, features.metadata_version_level))

@@ -5,6 +5,7 @@ Counterpart: NetworkUtils.buildNetworkClient, as used by AddPartitionsToTxnManag
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Clock, Random
@@ -21,24 +22,15 @@ RECONNECT_BACKOFF_S: Final = 0.05
 SHARE_REQUESTS_IN_FLIGHT: Final = 8
 
 
+@dataclass(eq=False, repr=False)
 class BrokerLinks:
-    def __init__(
-        self,
-        client_id: str,
-        config: NodeConfig,
-        clock: Clock,
-        random: Random,
-        on_attempt: OnAttempt | None,
-        security: Outgoing,
-        in_flight_max: int = 1,
-    ) -> None:
-        self._in_flight_max = in_flight_max
-        self._security = security
-        self._client_id = client_id
-        self._config = config
-        self._clock = clock
-        self._random = random
-        self._on_attempt = on_attempt
+    _client_id: str
+    _config: NodeConfig
+    _clock: Clock
+    _random: Random
+    _on_attempt: OnAttempt | None
+    _security: Outgoing
+    _in_flight_max: int = 1
 
     def connect(self, endpoint: Endpoint) -> Peer:
         from broker.network.peer import Peer, PeerSettings

@@ -62,7 +62,7 @@ class CoordinatorLog:
         guard: VerificationGuard | None = None,
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> int:
-        replica = self._led(topic_partition, leader_epoch)
+        replica = self._leader_replica(topic_partition, leader_epoch)
         assert not replica.is_writing, "operations wait while they are held up"
         now_ms = self._clock.wall_ms()
         prepared = prepare_append(batch, replica.settings.rules, now_ms=now_ms, origin=AppendOrigin.COORDINATOR)
@@ -73,7 +73,7 @@ class CoordinatorLog:
     def delete_records(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
     ) -> bool:
-        replica = self._led(topic_partition, leader_epoch)
+        replica = self._leader_replica(topic_partition, leader_epoch)
         if replica.log.recovery_point < synced_offset:
             self._replicas.request_flush(replica)
             return False
@@ -84,14 +84,14 @@ class CoordinatorLog:
         return self._replicas.replica(*topic_partition).settings.rules.max_message_bytes
 
     def high_watermark(self, topic_partition: TopicPartition, leader_epoch: int) -> int:
-        return self._led(topic_partition, leader_epoch).log.high_watermark
+        return self._leader_replica(topic_partition, leader_epoch).log.high_watermark
 
     def log_range(self, topic_partition: TopicPartition, leader_epoch: int) -> tuple[int, int]:
-        log = self._led(topic_partition, leader_epoch).log
+        log = self._leader_replica(topic_partition, leader_epoch).log
         return log.log_start_offset, log.log_end_offset
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
-        return self._led(topic_partition, leader_epoch).log.producer_state.undecided()
+        return self._leader_replica(topic_partition, leader_epoch).log.producer_state.undecided()
 
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
         replica = self._replicas.find(*topic_partition)
@@ -107,7 +107,7 @@ class CoordinatorLog:
     async def read(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, max_bytes: int
     ) -> tuple[Buffer, Sequence[AbortedTransaction]]:
-        log = self._led(topic_partition, leader_epoch).log
+        log = self._leader_replica(topic_partition, leader_epoch).log
         try:
             found = _read_nowait(log, offset, max_bytes)
             if found is None:
@@ -125,7 +125,7 @@ class CoordinatorLog:
         if replica is not None:
             replica.listeners.pop(listener, None)
 
-    def _led(self, topic_partition: TopicPartition, leader_epoch: int) -> Replica:
+    def _leader_replica(self, topic_partition: TopicPartition, leader_epoch: int) -> Replica:
         replica = self._replicas.replica(*topic_partition)
         if not replica.state.is_leader or replica.state.leader_epoch != leader_epoch:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)

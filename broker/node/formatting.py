@@ -78,7 +78,7 @@ def format_directories(
     voters = _initial_voters(config, options, random)
     levels = _feature_levels(config, options)
     directories = sorted({*config.log_dirs, config.metadata_log_dir})
-    unformatted = _unformatted(directories, config.node_id, options, files)
+    unformatted = _unformatted_directories(directories, config.node_id, options, files)
     if not unformatted:
         return ["All log directories are formatted already."]
     version = MetadataVersion(levels[METADATA_VERSION])
@@ -136,7 +136,9 @@ def _kind(is_metadata: bool, voters: VoterSet | None, node_id: int) -> str:
     return "dynamic metadata voter directory" if node_id in voters else "dynamic metadata directory"
 
 
-def _unformatted(directories: Sequence[str], node_id: int, options: FormatOptions, files: Files) -> list[str]:
+def _unformatted_directories(
+    directories: Sequence[str], node_id: int, options: FormatOptions, files: Files
+) -> list[str]:
     """Returns the directories that have no meta.properties.
 
     Raises FormatError unless the files of the others are of this node and cluster."""

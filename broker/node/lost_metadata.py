@@ -51,7 +51,7 @@ def problem_with_lost_metadata(
             continue
         topics = _topics(files, directory)
         if topics:
-            return _describe(directory, _shown(topics), is_of_zookeeper=is_of_zookeeper)
+            return _describe(directory, _format_names(topics), is_of_zookeeper=is_of_zookeeper)
     return None
 
 
@@ -68,11 +68,11 @@ def problem_with_unknown_topics(directories: LogDirectories, topics: TopicsImage
     for directory in directories.online:
         names = sorted(str(name) for name, each in directories.logs.items() if each.log_dir == directory.path)
         if names and directory.meta_properties is not None and directory.meta_properties.version == 0:
-            return _describe(directory.path, _shown(names), is_of_zookeeper=True)
+            return _describe(directory.path, _format_names(names), is_of_zookeeper=True)
     return None
 
 
-def _shown(names: Sequence[str]) -> str:
+def _format_names(names: Sequence[str]) -> str:
     return ", ".join(names[:_NAMED_MAX]) + (", ..." if len(names) > _NAMED_MAX else "")
 
 

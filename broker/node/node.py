@@ -175,7 +175,10 @@ class Node:
         self._down.push_async_callback(self._stop_controller_server)
         self._down.push_async_callback(self.quorum.close)
         await self.quorum.open(
-            self._logs.cluster_id, self._logs.metadata_directory_id, incarnation, self._registered(is_controller=True)
+            self._logs.cluster_id,
+            self._logs.metadata_directory_id,
+            incarnation,
+            self._registered_endpoints(is_controller=True),
         )
         self.dynamic_config = DynamicConfig(self._config, self.security.check)
         if self._config.is_broker:
@@ -345,7 +348,7 @@ class Node:
         """The endpoints that this node listens on, with their real ports."""
         return self.listeners.endpoints
 
-    def _registered(self, *, is_controller: bool) -> list[RegisteredEndpoint]:
+    def _registered_endpoints(self, *, is_controller: bool) -> list[RegisteredEndpoint]:
         """Returns where others find this node: the advertised endpoints, with ports and host name filled in."""
         config = self._config
         advertised = config.advertised_controller_listeners if is_controller else config.advertised_listeners
@@ -366,7 +369,7 @@ class Node:
             config.node_id,
             self._logs.cluster_id,
             incarnation,
-            self._registered(is_controller=False),
+            self._registered_endpoints(is_controller=False),
             config.broker_rack,
             supported_features(),
             [each.id for each in self.directories.directories.values() if each.id is not None],
@@ -444,7 +447,7 @@ class Node:
         """Describes the event on other nodes that this node is waiting for, or returns None."""
         if self._is_stopping or self._fault is not None:
             return None
-        if self.quorum.raft.answering_leader_id is None:
+        if self.quorum.raft.responsive_leader_id is None:
             return A_LEADER
         if self._is_started or not self._logs.is_loaded:
             return None

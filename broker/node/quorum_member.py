@@ -90,8 +90,8 @@ class MajorityMonitor:
     async def _check(self) -> bool:
         voters = self._voters()
         others = [voters.node(each, self._listener_name) for each in voters.ids if each != self._node_id]
-        answers = await asyncio.gather(*(self._refuses(node) for node in others if node is not None))
-        left = len(voters) - sum(answers)
+        refusals = await asyncio.gather(*(self._refuses(node) for node in others if node is not None))
+        left = len(voters) - sum(refusals)
         return len(voters) > 0 and left <= len(voters) // 2
 
     async def _refuses(self, node: Node) -> bool:

@@ -88,17 +88,17 @@ def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
     if not any(files.exists(f"{directory}/{META_PROPERTIES}") for directory in config.log_dirs):
         raise StartupError(
             f"{', '.join(config.log_dirs)}: there is no data of broker {config.node_id}. Is log.dirs right, and is the "
-            f"disk mounted? {_replaced(config)}"
+            f"disk mounted? {_lost_disk_advice(config)}"
         )
     has_begun = any(_done_with(files, directory) == name for directory in config.log_dirs)
     if has_begun and not files.exists(f"{config.metadata_log_dir}/{META_PROPERTIES}"):
         raise StartupError(
             f"{config.metadata_log_dir} has lost the metadata log of this node, which has been at work since the "
-            f"migration. {_replaced(config)}"
+            f"migration. {_lost_disk_advice(config)}"
         )
 
 
-def _replaced(config: NodeConfig) -> str:
+def _lost_disk_advice(config: NodeConfig) -> str:
     return (
         "If the disk is lost, remove barnabas.migrated.metadata from the property file, and format an empty disk while "
         "the other controllers run: `barnabas format --ignore-formatted -t "

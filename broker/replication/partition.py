@@ -133,7 +133,7 @@ class Partition:
         """The ISR that this leader has proposed to the controller, until the controller has answered."""
         self.followers: dict[int, FollowerState] = {}
         self._min_insync_replicas = 1
-        # Values that every append reads, kept up to date by `_changed`.
+        # Values that every append reads, kept up to date by `_on_change`.
         self.is_leader = False
         self.is_single = False
         """Whether there are no other replicas."""
@@ -142,7 +142,7 @@ class Partition:
         self.acknowledgement = ErrorCode.NONE
         """The result of an append with acks=all once the high watermark has passed it."""
 
-    def _changed(self) -> None:
+    def _on_change(self) -> None:
         needed = self.effective_min_insync_replicas
         self.is_leader = self.leader_id == self.local_id
         self.is_single = not self.followers
@@ -159,7 +159,7 @@ class Partition:
     @min_insync_replicas.setter
     def min_insync_replicas(self, value: int) -> None:
         self._min_insync_replicas = value
-        self._changed()
+        self._on_change()
 
     @property
     def maximal_isr(self) -> tuple[int, ...]:
@@ -201,7 +201,7 @@ class Partition:
             self.leader_epoch_start_offset = log_end_offset
         self.partition_epoch = registration.partition_epoch
         self.leader_id = self.local_id
-        self._changed()
+        self._on_change()
         return is_new_epoch
 
     def become_follower(self, registration: PartitionRegistration) -> bool:
@@ -217,7 +217,7 @@ class Partition:
         self._assign(registration)
         self.isr = ()
         self.proposed_isr = None
-        self._changed()
+        self._on_change()
         return is_new_epoch
 
     def _assign(self, registration: PartitionRegistration) -> None:
@@ -340,13 +340,13 @@ class Partition:
     def propose_isr(self, isr: tuple[int, ...]) -> None:
         assert self.proposed_isr is None, "one change of the ISR at a time"
         self.proposed_isr = isr
-        self._changed()
+        self._on_change()
 
     def isr_proposal_failed(self) -> None:
         """Forgets the proposal, which the controller refused for good. A proposal without a response stands, since it
         may have been committed."""
         self.proposed_isr = None
-        self._changed()
+        self._on_change()
 
     def isr_committed(self, isr: tuple[int, ...], partition_epoch: int) -> bool:
         """Applies the controller's response to a proposal. Returns False if it is stale."""
@@ -354,5 +354,5 @@ class Partition:
             return False
         self._set_isr(isr)
         self.partition_epoch = partition_epoch
-        self._changed()
+        self._on_change()
         return True

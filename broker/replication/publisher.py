@@ -382,10 +382,10 @@ class ReplicaPublisher:
         await lane.run(_run_all, [job for _, job in batch])
         slicer = TimeSlicer(self._clock)
         for wanted, job in batch:
-            self._created(wanted, job)
+            self._on_created(wanted, job)
             await slicer.pause()
 
-    def _created(self, wanted: _LocalPartition, job: LoadJob) -> None:
+    def _on_created(self, wanted: _LocalPartition, job: LoadJob) -> None:
         name = wanted.topic_partition
         if isinstance(job.failure, StorageError):
             self._manager.storage_failed(job.failure)

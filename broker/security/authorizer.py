@@ -114,7 +114,7 @@ class Authorizer:
         """Returns the names for which the sender is not authorized."""
         counts = Counter(names)
         if len(counts) > FEW and not audit_logger.isEnabledFor(logging.DEBUG):
-            refused = self._refused(origin, operation, resource, counts.keys())
+            refused = self._refused_in_bulk(origin, operation, resource, counts.keys())
             if refused is not None:
                 self.allowed += len(counts) - len(refused)
                 self.denied += len(refused)
@@ -149,7 +149,7 @@ class Authorizer:
     def acl_count(self) -> int:
         return len(self._acls)
 
-    def _refused(
+    def _refused_in_bulk(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Set[str]
     ) -> Set[str] | None:
         """A faster `refused` for many names. Returns None if it would not be faster."""

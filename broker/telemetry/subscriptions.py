@@ -63,7 +63,7 @@ class PushRequest(NamedTuple):
 class ClientInstance:
     """A client that has fetched its subscription or pushed metrics."""
 
-    __slots__ = ("asked_ms", "attributes", "is_ending", "last_error", "pushed_ms", "seen_ms", "version", "wanted")
+    __slots__ = ("attributes", "is_ending", "last_error", "pushed_ms", "requested_ms", "seen_ms", "version", "wanted")
 
     def __init__(self, attributes: Mapping[str, str]) -> None:
         self.attributes = attributes
@@ -71,7 +71,7 @@ class ClientInstance:
         self.version = -1
         """The version of the subscriptions from which `wanted` was computed."""
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
-        self.asked_ms: int | None = None
+        self.requested_ms: int | None = None
         self.pushed_ms: int | None = None
         self.seen_ms = 0
         self.last_error = ErrorCode.NONE
@@ -114,14 +114,14 @@ class Subscriptions:
             instance_id = self._random.uuid()
         now_ms = self._now_ms()
         instance = self._instance(instance_id, attributes, now_ms)
-        last_ms = max((each for each in (instance.asked_ms, instance.pushed_ms) if each is not None), default=None)
+        last_ms = max((each for each in (instance.requested_ms, instance.pushed_ms) if each is not None), default=None)
         is_early = last_ms is not None and now_ms - last_ms < instance.wanted.interval_ms
         if is_early and instance.last_error not in _RESUBSCRIBE_ERRORS:
             raise ApiError(
                 ErrorCode.THROTTLING_QUOTA_EXCEEDED,
                 "The client requested its subscription again within the push interval.",
             )
-        instance.asked_ms = now_ms
+        instance.requested_ms = now_ms
         instance.last_error = ErrorCode.NONE
         return instance_id, instance.wanted
 
@@ -187,8 +187,8 @@ class Subscriptions:
 def _check_push(instance: ClientInstance, push: PushRequest, now_ms: int) -> None:
     if instance.is_ending:
         raise ApiError(ErrorCode.INVALID_REQUEST, "The client has already sent its terminating push.")
-    pushed_ms, asked_ms = instance.pushed_ms, instance.asked_ms
-    just_subscribed = asked_ms is not None and (pushed_ms is None or asked_ms > pushed_ms)
+    pushed_ms, requested_ms = instance.pushed_ms, instance.requested_ms
+    just_subscribed = requested_ms is not None and (pushed_ms is None or requested_ms > pushed_ms)
     is_due = just_subscribed or pushed_ms is None or now_ms - pushed_ms >= instance.wanted.interval_ms
     if is_due:
         instance.pushed_ms = now_ms

@@ -123,7 +123,7 @@ class _Process:
                 asyncio.get_running_loop().remove_reader(self._channel)  # EOF on the channel would delete the data.
                 await self._tested.node.stop()
                 return _STOPPED
-            return _encode_response(await self._tested.answer(request))
+            return _encode_response(await self._tested.handle(request))
         except ApiError as error:
             return Failure(f"{error.code.name}: {error.message or error.code.message}")
         except (UnknownNameError, ConversionError, OSError) as error:

@@ -298,7 +298,7 @@ class _HttpConnection(asyncio.Protocol):
             self.abort()
         finally:
             self._server.unsent_bytes -= size
-        self._finished()
+        self._on_finished()
 
     def _head(self, response: HttpResponse, size: int, *, is_last: bool) -> Any:
         headers = [
@@ -317,7 +317,7 @@ class _HttpConnection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.writelines([part for part in parts if part])
 
-    def _finished(self) -> None:
+    def _on_finished(self) -> None:
         self._task = None
         if self._transport is None:
             return

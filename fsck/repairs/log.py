@@ -101,11 +101,11 @@ class LogStep:
     def size(self) -> int:
         path = f"{self.directory}/{self._folder}"
         names = self._files.list_dir(path) if self._files.is_dir(path) else []
-        kept = sum(self._files.file_size(f"{path}/{name}") for name in self._changed(names))
+        kept = sum(self._files.file_size(f"{path}/{name}") for name in self._files_to_change(names))
         written = sum(each.new_size for each in self._plan.segments if each.is_changed) if self._plan else 0
         return kept + written
 
-    def _changed(self, names: Iterable[str]) -> list[str]:
+    def _files_to_change(self, names: Iterable[str]) -> list[str]:
         """Returns the files that will be changed or removed."""
         changed = {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA}
         changed.update(file_name(base, suffix) for base, suffix in segment_files(names) if suffix in _BESIDE)
@@ -127,7 +127,7 @@ class LogStep:
         files, path, plan = self._files, self.path, self._plan
         make_dirs_durably(files, path)
         names = files.list_dir(path)
-        archive.keep(*(f"{self._folder}/{name}" for name in self._changed(names)))
+        archive.keep(*(f"{self._folder}/{name}" for name in self._files_to_change(names)))
         self._drop_bad_topic_id()
         state = self._state
         if plan is not None:

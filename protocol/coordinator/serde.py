@@ -169,3 +169,7 @@ SHARE_RECORDS: Final = RecordTypes(
         }
     ),
 )
+
+
+def record_types_of(*keys: type[Message]) -> frozenset[int]:
+    return frozenset(key.SPEC.key for key in keys if key.SPEC.key is not None)

@@ -66,12 +66,12 @@ class JavaParser(Reader):
                 items += [one(char) for char in quoted]
                 if not quoted:
                     continue
-                items[-1] = self._repeated(items[-1])
+                items[-1] = self._parse_repetition(items[-1])
             else:
-                items.append(self._repeated(self._atom()))
+                items.append(self._parse_repetition(self._atom()))
         return Sequence(tuple(items))
 
-    def _repeated(self, node: Node) -> Node:
+    def _parse_repetition(self, node: Node) -> Node:
         while True:
             char = self._peek()
             if char == "*":
@@ -143,9 +143,9 @@ class JavaParser(Reader):
         char = self._take()
         if char in ("A", "z", "Z"):
             return Anchor.START if char == "A" else Anchor.END
-        return self._escaped(char)
+        return self._parse_escape(char)
 
-    def _escaped(self, char: str) -> Chars:
+    def _parse_escape(self, char: str) -> Chars:
         """Returns the characters that an escape stands for, in a class or outside."""
         if char.lower() in _CLASSES:
             return Chars(_CLASSES[char.lower()], is_negated=char.isupper())
@@ -196,13 +196,13 @@ class JavaParser(Reader):
             return ranges_of(self._class())
         if char == "]" and is_first:
             raise self._error("a class is empty")
-        first = self._escaped(self._take()) if char == "\\" else one(char)
+        first = self._parse_escape(self._take()) if char == "\\" else one(char)
         following = self._text[self._position : self._position + 2]
         if following[:1] != "-" or following in ("-", "-]", "-["):
             return ranges_of(first)
         self._take()
         char = self._take()
-        last = self._escaped(self._take()) if char == "\\" else one(char)
+        last = self._parse_escape(self._take()) if char == "\\" else one(char)
         if not _is_one(first) or not _is_one(last) or first.ranges[0][0] > last.ranges[0][0]:
             raise self._error("a character range must be in ascending order")
         return ((first.ranges[0][0], last.ranges[0][0]),)

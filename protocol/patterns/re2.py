@@ -168,7 +168,7 @@ class _Parser(Reader):
                     last = self._char()
                     if last < first:
                         raise PatternError("invalid character class range")
-                chars = self._folded(((ord(first), ord(last)),))
+                chars = self._fold_case(((ord(first), ord(last)),))
             ranges += ranges_of(chars)
         self._position += 1
         return Chars(tuple(ranges), is_negated)
@@ -183,7 +183,7 @@ class _Parser(Reader):
         ranges = {**ASCII_CLASSES, "word": WORD}.get(name.removeprefix("^"))
         if ranges is None:
             raise PatternError("invalid character class range")
-        return self._folded(ranges, is_negated=name.startswith("^"))
+        return self._fold_case(ranges, is_negated=name.startswith("^"))
 
     def _escaped_class(self) -> Chars | None:
         """Takes a class such as `\\d` or `\\p{Lu}`."""
@@ -193,12 +193,12 @@ class _Parser(Reader):
             if match is None:
                 raise PatternError("invalid character class range")
             is_negated = (escape == "\\P") != bool(match[1])
-            return self._folded(_property(match[3] or match[2]), is_negated=is_negated)
+            return self._fold_case(_property(match[3] or match[2]), is_negated=is_negated)
         ranges = _PERL_CLASSES.get(escape.lower())
         if ranges is None:
             return None
         self._position += 2
-        return self._folded(ranges, is_negated=escape[1].isupper())
+        return self._fold_case(ranges, is_negated=escape[1].isupper())
 
     def _char(self) -> str:
         char = self._peek()
@@ -224,9 +224,9 @@ class _Parser(Reader):
         return chr(code)
 
     def _one(self, char: str) -> Chars:
-        return self._folded(one(char).ranges)
+        return self._fold_case(one(char).ranges)
 
-    def _folded(self, ranges: Ranges, *, is_negated: bool = False) -> Chars:
+    def _fold_case(self, ranges: Ranges, *, is_negated: bool = False) -> Chars:
         """Returns the characters, with their other cases where case is ignored."""
         if self._ignores_case:
             chars = Chars(ranges)

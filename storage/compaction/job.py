@@ -12,7 +12,7 @@ LENGTH_BYTES: Final = 4
 """The size of the length prefix of each message between processes."""
 
 
-def framed(message: object) -> bytes:
+def frame_message(message: object) -> bytes:
     data = msgspec.msgpack.encode(message)
     return len(data).to_bytes(LENGTH_BYTES, "big") + data
 

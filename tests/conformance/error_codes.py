@@ -241,7 +241,7 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
     ),
     Unprovoked(
         "POLICY_VIOLATION",
-        "There is no policy: plug-ins are not served.",
+        "There is no policy: plug-ins are not supported.",
         "CreateTopics CreatePartitions AlterConfigs IncrementalAlterConfigs",
     ),
     Unprovoked("LISTENER_NOT_FOUND", "Needs a second node whose listeners differ."),

@@ -16,7 +16,7 @@ from broker.controller.configs import ConfigOperation, incremental_alter_configs
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.reassignment import alter_partition_reassignments
 from broker.controller.view import UNCLEAN_LEADER_ELECTION, ControllerResult, ControllerSettings, ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import ResourceType
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import RECOVERING, PartitionRegistration
@@ -197,7 +197,9 @@ def register(
         log_dirs=_ids(directories, broker),
         previous_broker_epoch=BROKER_EPOCH if is_clean else -1,
     )
-    return done(brokers.register_broker(view, request, brokers.RegistrationContext(4, BROKER_EPOCH, 1, False))).records
+    return run_to_completion(
+        brokers.register_broker(view, request, brokers.RegistrationContext(4, BROKER_EPOCH, 1, False))
+    ).records
 
 
 def heartbeat(
@@ -205,25 +207,25 @@ def heartbeat(
 ) -> Sequence[VersionedRecord]:
     current = BrokerControlState.FENCED if view.image.cluster.brokers[broker].fenced else BrokerControlState.UNFENCED
     request = BrokerHeartbeatRequest(broker_id=broker, broker_epoch=BROKER_EPOCH, offline_log_dirs=_ids(failed, broker))
-    return done(brokers.heartbeat_records(view, request, current, following))
+    return run_to_completion(brokers.heartbeat_records(view, request, current, following))
 
 
 def unregister(view: ControllerView, broker: int) -> Sequence[VersionedRecord]:
-    return done(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=broker))).records
+    return run_to_completion(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=broker))).records
 
 
 def report_directory(view: ControllerView, broker: int) -> Sequence[VersionedRecord]:
     topic = AssignRequest.TopicData(topic_id=TOPIC_ID, partitions=[AssignRequest.PartitionData(partition_index=0)])
     directory = AssignRequest.DirectoryData(id=Directory.HOME.id_on(broker), topics=[topic])
     request = AssignRequest(broker_id=broker, broker_epoch=BROKER_EPOCH, directories=[directory])
-    return done(assign_replicas_to_directories(view, request)).records
+    return run_to_completion(assign_replicas_to_directories(view, request)).records
 
 
 def alter_isr(view: ControllerView, leader: int, isr: tuple[int, ...]) -> Sequence[VersionedRecord]:
     partition = AlterPartitionRequest.PartitionData(partition_index=0, new_isr=list(isr))
     topic = AlterPartitionRequest.TopicData(topic_id=TOPIC_ID, partitions=[partition])
     request = AlterPartitionRequest(broker_id=leader, broker_epoch=BROKER_EPOCH, topics=[topic])
-    return done(alter_partition(view, request)).records
+    return run_to_completion(alter_partition(view, request)).records
 
 
 def reassign(
@@ -235,17 +237,17 @@ def reassign(
     replicas = None if target is None else list(target)
     partition = ReassignRequest.ReassignablePartition(partition_index=0, replicas=replicas)
     request = ReassignRequest(topics=[ReassignRequest.ReassignableTopic(name=TOPIC, partitions=[partition])])
-    return done(alter_partition_reassignments(view, request)).records
+    return run_to_completion(alter_partition_reassignments(view, request)).records
 
 
 def elect(view: ControllerView, election_type: int) -> Sequence[VersionedRecord]:
     request = ElectLeadersRequest(election_type=election_type, topic_partitions=None)
-    return done(leadership.elect_leaders(view, request)).records
+    return run_to_completion(leadership.elect_leaders(view, request)).records
 
 
 def set_min_isr(view: ControllerView, value: int) -> Sequence[VersionedRecord]:
     request = altering(alteration(ResourceType.TOPIC, TOPIC, (MIN_ISR, ConfigOperation.SET, str(value))))
-    return done(incremental_alter_configs(view, request)).records
+    return run_to_completion(incremental_alter_configs(view, request)).records
 
 
 def set_elr(view: ControllerView, is_enabled: bool) -> Sequence[VersionedRecord]:
@@ -257,8 +259,8 @@ def set_elr(view: ControllerView, is_enabled: bool) -> Sequence[VersionedRecord]
     context = features.FeatureContext(ALL_FEATURES, 1, 2)
     result = features.update_features(view, UpdateFeaturesRequest(feature_updates=[update]), context)
     assert result.records, result.response
-    return done(eligibility.add_min_isr_changes(view, ControllerResult(result.records, None))).records
+    return run_to_completion(eligibility.add_min_isr_changes(view, ControllerResult(result.records, None))).records
 
 
 def activate(view: ControllerView) -> Sequence[VersionedRecord]:
-    return done(eligibility.remove_stale_replicas(view))
+    return run_to_completion(eligibility.remove_stale_replicas(view))

@@ -1,4 +1,4 @@
-"""Feeds damaged requests and batches to the compiled helper, which is built with sanitizers for that.
+"""Feeds damaged requests and batches to the C extension, which is built with sanitizers for that.
 
     python -m tests.fuzz.compiled [--seconds N] [--runs N] [--seed N]
 

@@ -1,4 +1,4 @@
-"""The compiled helper keeps within what it is given, and reads as the general decoders do.
+"""The C extension keeps within what it is given, and reads as the general decoders do.
 
 `make fuzz` looks for longer."""
 

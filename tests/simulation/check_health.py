@@ -53,7 +53,7 @@ class HealthCheck(Check):
             problem = "not started" if not machine.is_started else node.why_not_ready()
             if problem:
                 return f"{machine}: {problem}"
-            if node.quorum.raft.answering_leader_id is None:
+            if node.quorum.raft.responsive_leader_id is None:
                 return f"{machine} hears of no controller"
             topics = node.quorum.cache.image.topics.by_name
             if TOPIC not in topics:

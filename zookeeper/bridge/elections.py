@@ -43,12 +43,12 @@ def plan_reassignments(cluster: Snapshot, tree: Tree) -> Plan:
         plan.changes += remove_recursively(tree, copy)
         return plan
     noted = tree.get(copy)
-    asked = {} if noted is None else _replicas(noted.data)
+    requested = {} if noted is None else _replicas(noted.data)
     left, new = {}, {}
     for partition, replicas in _replicas(node.data).items():
         if not _is_there(partition, cluster):
             continue
-        if asked.get(partition) != replicas:
+        if requested.get(partition) != replicas:
             new[partition] = left[partition] = replicas
         elif partition in cluster.reassignments:
             left[partition] = replicas

@@ -20,9 +20,9 @@ from zookeeper.bridge.brokers import FOLDERS, why_not_here
 from zookeeper.bridge.errors import NO_RIGHTS, BridgeError, DisconnectedError, VersionConflictError
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, Node, Tree
 from zookeeper.migration.kazoo_client import (
-    ANSWER_S,
     INVALID_ACL,
     LOST,
+    RESPONSE_TIMEOUT_S,
     Change,
     ask,
     begin_changes,
@@ -173,7 +173,7 @@ class Session:
             part, response = under_way.popleft()
             try:
                 with _translate_errors():
-                    results = response.get(timeout=ANSWER_S)
+                    results = response.get(timeout=RESPONSE_TIMEOUT_S)
             except DisconnectedError:
                 self.has_watches = False  # It may have been applied anyway.
                 raise
@@ -197,7 +197,7 @@ class Session:
             epoch = self._client.exists(CONTROLLER_EPOCH)
         if epoch is None or epoch.version != self._epoch_version:
             self._is_active = False
-        raise VersionConflictError(", ".join(_refused(part, results)))
+        raise VersionConflictError(", ".join(_describe_refusals(part, results)))
 
     # ---- callbacks from kazoo's thread
 
@@ -217,7 +217,7 @@ class Session:
         self._wake()
 
 
-def _refused(part: Sequence[Change], results: Sequence[object]) -> Iterator[str]:
+def _describe_refusals(part: Sequence[Change], results: Sequence[object]) -> Iterator[str]:
     for change, result in zip(part, results[1:], strict=False):
         if isinstance(result, KazooException) and type(result).__name__ not in (
             "RolledBackError",

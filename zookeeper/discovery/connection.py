@@ -42,7 +42,7 @@ SESSION_S: Final = 6.0
 """How long the presence of a killed node remains."""
 PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
-ANSWER_S: Final = 3.0
+RESPONSE_TIMEOUT_S: Final = 3.0
 _NEEDS_LOGIN: Final = (
     "it refuses the ACL of a new znode: zookeeper.set.acl=true needs a login to ZooKeeper. Name a JAAS file with a "
     "section Client in KAFKA_OPTS, or set zookeeper.set.acl=false"
@@ -114,7 +114,7 @@ class ZooKeeperConnection:
                 if self._version is None:
                     self._create(client, self._root + ROSTER, data)
                 else:
-                    client.set_async(self._root + ROSTER, data, self._version).get(timeout=ANSWER_S)
+                    client.set_async(self._root + ROSTER, data, self._version).get(timeout=RESPONSE_TIMEOUT_S)
             except (NodeExistsError, NoNodeError, BadVersionError):
                 return False
             return True
@@ -128,7 +128,7 @@ class ZooKeeperConnection:
                 _wait_for_result(client.delete_async(path))
                 self._create(client, path, data, is_ephemeral=True)
             elif self._shown != presence:
-                client.set_async(path, data).get(timeout=ANSWER_S)
+                client.set_async(path, data).get(timeout=RESPONSE_TIMEOUT_S)
             self._shown = presence
 
     def hide(self) -> None:
@@ -160,8 +160,8 @@ class ZooKeeperConnection:
                 self._create(client, parent, b"")
         acl = [*CREATOR_ALL_ACL, *READ_ACL_UNSAFE]
         if not self.access.sets_acl:
-            acl = inherit_acl(client, client.get_acls_async(parent).get(timeout=ANSWER_S)[0])
-        client.create_async(path, data, acl=acl, ephemeral=is_ephemeral).get(timeout=ANSWER_S)
+            acl = inherit_acl(client, client.get_acls_async(parent).get(timeout=RESPONSE_TIMEOUT_S)[0])
+        client.create_async(path, data, acl=acl, ephemeral=is_ephemeral).get(timeout=RESPONSE_TIMEOUT_S)
 
     @contextmanager
     def _connected(self) -> Iterator[KazooClient]:
@@ -216,7 +216,7 @@ def _local_host(server: tuple[str, int]) -> str:
 def _wait_for_result(asked: Any) -> Any:
     """Returns None if there is no such znode."""
     try:
-        return asked.get(timeout=ANSWER_S)
+        return asked.get(timeout=RESPONSE_TIMEOUT_S)
     except NoNodeError:
         return None
 

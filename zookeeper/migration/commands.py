@@ -44,7 +44,7 @@ Say = Callable[[str], None]
 NOT_AWAY: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
 """For example after a rollback that was interrupted at its very end."""
 
-ANSWER_S: Final = 2.0
+RESPONSE_TIMEOUT_S: Final = 2.0
 AT_ONCE: Final = 32
 
 
@@ -60,7 +60,7 @@ class Departure(NamedTuple):
     old_brokers: Sequence[str]
     """The ids of old brokers that are running anyway."""
     silent: Sequence[HostPort]
-    answering: Sequence[HostPort]
+    responding: Sequence[HostPort]
     """The addresses of the other brokers at which nodes now respond."""
 
     def describe(self, zookeeper: str) -> Iterator[str]:
@@ -71,9 +71,9 @@ class Departure(NamedTuple):
         yield f"The cluster has left ZooKeeper. Its data there is of {self.since}, and no longer used."
         if self.old_brokers:
             yield f"Old brokers were started since, and serve nothing: {some_of(self.old_brokers)}. Stop them."
-        if self.answering:
-            yield f"The move is done: the new nodes answer at {some_of(self.answering)}."
-            final = f"{command} --finalize --bootstrap-server {self.answering[0]}"
+        if self.responding:
+            yield f"The move is done: the new nodes answer at {some_of(self.responding)}."
+            final = f"{command} --finalize --bootstrap-server {self.responding[0]}"
             yield f"To stay, run `{final}`. After that ZooKeeper can be turned off."
             yield f"To go back instead, stop all nodes, and run `{undo_all}`. Changes since then are kept."
             return
@@ -96,7 +96,7 @@ def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
     found = [_address(broker) for broker in brokers if str(broker.id) not in old]
     addresses = [address for address in found if address is not None]
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        responses = dict(zip(addresses, threads.map(_answers, addresses), strict=True))
+        responses = dict(zip(addresses, threads.map(_responds, addresses), strict=True))
     return Departure(
         f"{since:%Y-%m-%d %H:%M:%S} UTC",
         old,
@@ -113,9 +113,9 @@ def _address(broker: OldBroker) -> HostPort | None:
     return None
 
 
-def _answers(address: HostPort) -> bool:
+def _responds(address: HostPort) -> bool:
     try:
-        socket.create_connection(address, ANSWER_S).close()
+        socket.create_connection(address, RESPONSE_TIMEOUT_S).close()
     except OSError:
         return False
     return True
@@ -148,7 +148,7 @@ def migrate(
             for line in departed.describe(address):
                 say(line)
             return
-        if departed is not None and departed.answering:
+        if departed is not None and departed.responding:
             raise departed.refusal(address)
         tree = zookeeper.read()
         plan = make_plan(tree, brokers, options)

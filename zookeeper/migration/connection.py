@@ -14,10 +14,10 @@ from kazoo.security import ACL
 
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import (
-    ANSWER_S,
     CONNECT_S,
     INVALID_ACL,
     LOST,
+    RESPONSE_TIMEOUT_S,
     Change,
     Login,
     ask,
@@ -127,7 +127,7 @@ class ZooKeeper:
     def _is_made(self, changes: Sequence[Change], known: Mapping[str, int]) -> bool:
         """Applies the changes atomically. After a lost response they may have been applied."""
         try:
-            results = begin_changes(self._client, changes, self._acl_for, known).get(timeout=ANSWER_S)
+            results = begin_changes(self._client, changes, self._acl_for, known).get(timeout=RESPONSE_TIMEOUT_S)
         except LOST:
             return False
         return not any(isinstance(result, Exception) for result in results)

@@ -24,7 +24,7 @@ UPGRADE = 1
 def finalize(client: Client, say: Callable[[str], None]) -> None:
     """Raises ClientError, or MigrationError if there is nothing to finalize."""
     settings = {entry.name: entry.value for entry in describe_configs(client, [ALL_BROKERS])[ALL_BROKERS]}
-    levels = _finalized(client)
+    levels = _finalized_features(client)
     wanted = {
         feature.name: feature.default_level(LATEST_METADATA_VERSION)
         for feature in FEATURES.values()
@@ -41,7 +41,7 @@ def finalize(client: Client, say: Callable[[str], None]) -> None:
         say(f"raised: {', '.join(f'{name} to {level}' for name, level in raised.items())}")
 
 
-def _finalized(client: Client) -> dict[str, int]:
+def _finalized_features(client: Client) -> dict[str, int]:
     request = ApiVersionsRequest(client_software_name="barnabas", client_software_version="1")
     response = client.retry(lambda: client.ask(request, ApiVersionsResponse))
     return {feature.name: feature.max_version_level for feature in response.finalized_features}

@@ -25,7 +25,7 @@ CHANGES_AT_ONCE: Final = 200
 BYTES_AT_ONCE: Final = 400_000
 """In one transaction. ZooKeeper takes no more than a megabyte by default."""
 CONNECT_S: Final = 15.0
-ANSWER_S: Final = 30.0
+RESPONSE_TIMEOUT_S: Final = 30.0
 ANY_VERSION: Final = -1
 INVALID_ACL: Final = "it refuses the ACL that a new znode inherits from its parent (InvalidACL)"
 
@@ -107,14 +107,14 @@ def ask(
     """
 
     def ask_again(path: str) -> Any:
-        return begin(path).get(timeout=ANSWER_S)
+        return begin(path).get(timeout=RESPONSE_TIMEOUT_S)
 
     rest = iter(paths)
     while part := list(islice(rest, AT_ONCE)):
         for path, response in [(path, begin(path)) for path in part]:
             try:
                 try:
-                    found = response.get(timeout=ANSWER_S)
+                    found = response.get(timeout=RESPONSE_TIMEOUT_S)
                 except LOST:
                     if retry is None:
                         raise

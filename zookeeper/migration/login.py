@@ -37,7 +37,7 @@ def _sasl(file: Path) -> dict[str, str] | None:
         return None  # The file is only for the brokers' clients, so the brokers connect to ZooKeeper unauthenticated.
     # ZooKeeper's client takes name and password from Kafka's module for PLAIN as well.
     if modules[0].name not in (DIGEST, PLAIN):
-        raise MigrationError(f"{file}: {modules[0].name} is not served for ZooKeeper, only {DIGEST} is")
+        raise MigrationError(f"{file}: {modules[0].name} is not supported for ZooKeeper, only {DIGEST} is")
     return with_password(modules[0].options.get("username", ""), modules[0].options.get("password", ""))
 
 

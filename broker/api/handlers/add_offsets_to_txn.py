@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.errors import error_for
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ApiError, ErrorCode
@@ -22,7 +22,7 @@ CLIENT_VERSION: Final = 0
 """Producers do not send this request with transaction.version 2."""
 
 
-def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> Answer[AddOffsetsToTxnResponse]:
+def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> ResultOrFuture[AddOffsetsToTxnResponse]:
     node = context.node
     if not node.groups.is_active:
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)

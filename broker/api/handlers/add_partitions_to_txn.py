@@ -8,13 +8,13 @@ partitions of its transaction. Counterpart: KafkaApis.handleAddPartitionsToTxnRe
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.partition_requests import BATCH_VERSION
 from protocol.acls import Operation, ResourceType
 from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
 
 
-def handle(request: AddPartitionsToTxnRequest, context: RequestContext) -> Answer[AddPartitionsToTxnResponse]:
+def handle(request: AddPartitionsToTxnRequest, context: RequestContext) -> ResultOrFuture[AddPartitionsToTxnResponse]:
     partitions = context.node.transaction_partitions
     if context.api_version >= BATCH_VERSION:
         context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)

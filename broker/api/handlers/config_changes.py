@@ -19,7 +19,7 @@ from broker.api.handlers.context import AnyContext, HandlerResult, RequestContex
 from broker.controller.config_rules import NodeConfigRules
 from broker.controller.configs import operate
 from broker.environment.deferred import then
-from broker.environment.time_slicing import done, result_of
+from broker.environment.time_slicing import compute_in_slices, run_to_completion
 from broker.metadata.image import ConfigResource, ResourceType
 from config.broker_changes import is_store_key, usable_settings
 from config.definition import ConfigError
@@ -106,25 +106,25 @@ def _alter(
 ) -> HandlerResult:
     if len(request.resources) > RESOURCES_AT_ONCE:
         return _alter_slowly(request, response, is_done_here, context)
-    finished, others = done(_split_resources(request.resources, is_done_here))
+    finished, others = run_to_completion(_split_resources(request.resources, is_done_here))
     if not others:
-        return done(_merge_results(request, response(), finished))
+        return run_to_completion(_merge_results(request, response(), finished))
     result = context.forward(replace(request, resources=others))
-    return then(result, lambda completed: done(_merge_results(request, completed, finished)))
+    return then(result, lambda completed: run_to_completion(_merge_results(request, completed, finished)))
 
 
 async def _alter_slowly(
     request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
 ) -> asyncio.Future[Response]:
     clock = context.node.clock
-    finished, others = await result_of(_split_resources(request.resources, is_done_here), clock)
+    finished, others = await compute_in_slices(_split_resources(request.resources, is_done_here), clock)
     forwarded = context.forward(replace(request, resources=others)) if others else None
 
-    async def answer() -> Response:
+    async def respond() -> Response:
         completed = response() if forwarded is None else await forwarded
-        return await result_of(_merge_results(request, completed, finished), clock)
+        return await compute_in_slices(_merge_results(request, completed, finished), clock)
 
-    return asyncio.get_running_loop().create_task(answer())
+    return asyncio.get_running_loop().create_task(respond())
 
 
 def _split_resources(

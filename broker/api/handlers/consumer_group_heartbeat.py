@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, with_offsets_topic
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
@@ -23,7 +23,7 @@ def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> H
 
 def _heartbeat(
     request: ConsumerGroupHeartbeatRequest, context: RequestContext
-) -> Answer[ConsumerGroupHeartbeatResponse]:
+) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
     def hidden(topics: Iterable[str]) -> frozenset[str]:
         return context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, str, log=False)
 

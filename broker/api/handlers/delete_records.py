@@ -144,7 +144,7 @@ def _finish(
                 delayed = DelayedProduce(asyncio.get_running_loop(), timeout_ms / 1000)
                 waits.append(delayed.future)
             delayed.wait_for(deletion.replica.low_watermark_waiters, deletion.offset, _set_outcome(deletion))
-    return then(asyncio.gather(*waits), lambda _: _checked(made, response, context))
+    return then(asyncio.gather(*waits), lambda _: _check_response(made, response, context))
 
 
 def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:
@@ -159,7 +159,9 @@ def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:
     return set_outcome
 
 
-def _checked(made: list[_Deletion], response: DeleteRecordsResponse, context: RequestContext) -> DeleteRecordsResponse:
+def _check_response(
+    made: list[_Deletion], response: DeleteRecordsResponse, context: RequestContext
+) -> DeleteRecordsResponse:
     directories = context.node.replicas.directories
     for deletion in made:
         log = deletion.replica.log

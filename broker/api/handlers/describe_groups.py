@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.runtime.results import Answer, map_result, query_in_batches
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, query_in_batches
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -33,7 +33,7 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
             groups=[_unauthorized_result(each) for each in request.groups if each in refused] + groups
         )
 
-    def describe(group_ids: Sequence[str]) -> Answer[list[Group]]:
+    def describe(group_ids: Sequence[str]) -> ResultOrFuture[list[Group]]:
         return context.node.groups.describe_groups(client_of(context), group_ids)
 
     async def respond_slowly() -> DescribeGroupsResponse:

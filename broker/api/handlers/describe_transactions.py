@@ -6,7 +6,7 @@ Topics that the sender may not describe are omitted. Counterpart: KafkaApis.hand
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, gather_results, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
@@ -14,7 +14,9 @@ from protocol.messages.describe_transactions import DescribeTransactionsRequest,
 State = DescribeTransactionsResponse.TransactionState
 
 
-def handle(request: DescribeTransactionsRequest, context: RequestContext) -> Answer[DescribeTransactionsResponse]:
+def handle(
+    request: DescribeTransactionsRequest, context: RequestContext
+) -> ResultOrFuture[DescribeTransactionsResponse]:
     transactions = context.node.transactions
     refused = context.refused(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, request.transactional_ids, str)
     responses = [

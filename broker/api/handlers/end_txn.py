@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.errors import error_for
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -19,7 +19,7 @@ FENCED_VERSION: Final = 2
 EPOCH_BUMP_VERSION: Final = 5
 
 
-def handle(request: EndTxnRequest, context: RequestContext) -> Answer[EndTxnResponse]:
+def handle(request: EndTxnRequest, context: RequestContext) -> ResultOrFuture[EndTxnResponse]:
     def respond(reply: ProducerReply) -> EndTxnResponse:
         return EndTxnResponse(
             error_code=error_for(reply.error, context.api_version, FENCED_VERSION),

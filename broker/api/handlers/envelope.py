@@ -18,7 +18,7 @@ from broker.cluster.channel import FORWARDABLE
 from broker.cluster.envelope import ForwardedRequest, is_of_follower, response_data, unwrap
 from broker.environment.deferred import all_done
 from broker.environment.environment import Clock
-from broker.environment.time_slicing import result_of
+from broker.environment.time_slicing import compute_in_slices
 from broker.security.quotas.node_quotas import PERCENT
 from protocol import apis
 from protocol.errors import ApiError, DecodeError, ErrorCode
@@ -33,7 +33,7 @@ TOKEN_APIS: Final = frozenset({apis.CREATE_DELEGATION_TOKEN, apis.RENEW_DELEGATI
 async def handle(request: EnvelopeRequest, context: ControllerContext) -> asyncio.Future[Any]:
     clock = context.node.clock
     try:
-        forwarded = await result_of(unwrap(request, context.listener_name), clock)
+        forwarded = await compute_in_slices(unwrap(request, context.listener_name), clock)
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
     if forwarded.request.SPEC.key not in FORWARDABLE:
@@ -67,7 +67,7 @@ async def _respond(
     forwarded: ForwardedRequest, completed: asyncio.Future[Message], throttle_ms: int, clock: Clock
 ) -> EnvelopeResponse:
     await all_done([completed])
-    return await result_of(_response(forwarded, completed, throttle_ms), clock)
+    return await compute_in_slices(_response(forwarded, completed, throttle_ms), clock)
 
 
 def _response(

@@ -6,8 +6,8 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from broker.api.handlers.context import RequestContext
-from broker.replication.leader.fetch_reader import failed
-from broker.replication.leader.fetch_sessions import Answers, FetchContext, FetchPartition
+from broker.replication.leader.fetch_reader import error_partition_data
+from broker.replication.leader.fetch_sessions import FetchContext, FetchPartition, PartitionResponses
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 
@@ -51,6 +51,8 @@ class _AuthorizedFetchContext(FetchContext):
     def wait(self, fetch: DelayedFetch) -> None:
         self._session.wait(fetch)
 
-    def finish(self, responses: Answers) -> tuple[ErrorCode, int, Answers]:
-        refusals = [(each, failed(each, ErrorCode.TOPIC_AUTHORIZATION_FAILED)) for each in self._refused.values()]
+    def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
+        refusals = [
+            (each, error_partition_data(each, ErrorCode.TOPIC_AUTHORIZATION_FAILED)) for each in self._refused.values()
+        ]
         return self._session.finish([*responses, *refusals])

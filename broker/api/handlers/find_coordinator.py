@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, Protocol
 from broker.api.handlers.cluster_view import endpoint
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.coordinator.share_state.values import SharePartitionKey
-from broker.environment.time_slicing import done, result_of
+from broker.environment.time_slicing import compute_in_slices, run_to_completion
 from broker.security.required_acls import REFUSALS
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
@@ -63,7 +63,11 @@ def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerR
     refused = _denied_keys(request.key_type, keys, context)
     if refused.issuperset(keys) or context.node.auto_topics.serves(_TOPICS[request.key_type]):
         response = _respond(request, refused, context)
-        return done(response) if len(keys) <= KEYS_AT_ONCE else result_of(response, context.node.clock)
+        return (
+            run_to_completion(response)
+            if len(keys) <= KEYS_AT_ONCE
+            else compute_in_slices(response, context.node.clock)
+        )
     return asyncio.ensure_future(_respond_after_topic_creation(request, refused, context))
 
 
@@ -74,7 +78,7 @@ async def _respond_after_topic_creation(
     topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
-    return await result_of(_respond(request, refused, context), context.node.clock)
+    return await compute_in_slices(_respond(request, refused, context), context.node.clock)
 
 
 def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol, TypeVar
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.results import Answer, map_result, query_in_batches
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, query_in_batches
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.schema import Message
@@ -31,7 +31,7 @@ G = TypeVar("G", bound=_Described)
 def describe_visible_groups(
     request: _Request,
     context: RequestContext,
-    describe: Callable[[Sequence[str]], Answer[list[G]]],
+    describe: Callable[[Sequence[str]], ResultOrFuture[list[G]]],
     topics_of: Callable[[G], Iterable[str]],
     new_group: Callable[..., G],
     response_of: Callable[[list[G]], Message],

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 
 
-def handle(request: HeartbeatRequest, context: RequestContext) -> Answer[HeartbeatResponse]:
+def handle(request: HeartbeatRequest, context: RequestContext) -> ResultOrFuture[HeartbeatResponse]:
     return context.node.groups.classic.heartbeat(request)

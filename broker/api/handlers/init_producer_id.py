@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.errors import error_for
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.acls import Operation, ResourceType
@@ -28,7 +28,7 @@ FENCED_VERSION: Final = 4
 
 def handle(
     request: InitProducerIdRequest, context: RequestContext
-) -> Answer[InitProducerIdResponse] | Coroutine[Any, Any, Answer[InitProducerIdResponse]]:
+) -> ResultOrFuture[InitProducerIdResponse] | Coroutine[Any, Any, ResultOrFuture[InitProducerIdResponse]]:
     if request.transactional_id is not None:
         context.require(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
         if request.enable2_pc:
@@ -55,7 +55,9 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
     return _response(await context.node.producer_ids.wait())
 
 
-async def _begin_first(request: InitProducerIdRequest, context: RequestContext) -> Answer[InitProducerIdResponse]:
+async def _begin_first(
+    request: InitProducerIdRequest, context: RequestContext
+) -> ResultOrFuture[InitProducerIdResponse]:
     """Waits for `__transaction_state`, which another broker may have seen first, and for a block of ids. Most
     transactional ids already have a producer id; the coordinator reports when a new one is needed."""
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
@@ -67,7 +69,7 @@ async def _begin_first(request: InitProducerIdRequest, context: RequestContext) 
     return _begin(request, context)
 
 
-def _begin(request: InitProducerIdRequest, context: RequestContext) -> Answer[InitProducerIdResponse]:
+def _begin(request: InitProducerIdRequest, context: RequestContext) -> ResultOrFuture[InitProducerIdResponse]:
     assert request.transactional_id is not None
     expected = None if request.producer_id == NONE else ProducerIdAndEpoch(request.producer_id, request.producer_epoch)
 

@@ -10,23 +10,23 @@ from typing import Any
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 
 def handle(
     request: JoinGroupRequest, context: RequestContext
-) -> Answer[JoinGroupResponse] | Coroutine[Any, Any, Answer[JoinGroupResponse]]:
+) -> ResultOrFuture[JoinGroupResponse] | Coroutine[Any, Any, ResultOrFuture[JoinGroupResponse]]:
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return _join(request, context)
     return _join_first(request, context)
 
 
-async def _join_first(request: JoinGroupRequest, context: RequestContext) -> Answer[JoinGroupResponse]:
+async def _join_first(request: JoinGroupRequest, context: RequestContext) -> ResultOrFuture[JoinGroupResponse]:
     await context.node.auto_topics.until_served([GROUP_METADATA_TOPIC], is_known_elsewhere=True)
     return _join(request, context)
 
 
-def _join(request: JoinGroupRequest, context: RequestContext) -> Answer[JoinGroupResponse]:
+def _join(request: JoinGroupRequest, context: RequestContext) -> ResultOrFuture[JoinGroupResponse]:
     return context.node.groups.classic.join(client_of(context), request)

@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 
 BATCH_VERSION: Final = 3
 
 
-def handle(request: LeaveGroupRequest, context: RequestContext) -> Answer[LeaveGroupResponse]:
+def handle(request: LeaveGroupRequest, context: RequestContext) -> ResultOrFuture[LeaveGroupResponse]:
     groups = context.node.groups
     if context.api_version >= BATCH_VERSION:
         return groups.classic.leave(request)

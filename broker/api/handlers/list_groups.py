@@ -6,12 +6,12 @@ Without Describe on the cluster, a client sees only the groups that it may descr
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 
-def handle(request: ListGroupsRequest, context: RequestContext) -> Answer[ListGroupsResponse]:
+def handle(request: ListGroupsRequest, context: RequestContext) -> ResultOrFuture[ListGroupsResponse]:
     result = context.node.groups.list_groups(request)
     if context.allows(Operation.DESCRIBE, ResourceType.CLUSTER, log=False):
         return result

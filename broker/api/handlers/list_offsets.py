@@ -67,8 +67,8 @@ class _Search(NamedTuple):
     """A lookup that reads from disk, with the result to fill in."""
 
     replica: Replica
-    asked: PartitionRequest
-    answer: PartitionResult
+    requested: PartitionRequest
+    partition_response: PartitionResult
     end_offset: int
     """Only offsets below this may be returned."""
     is_behind: bool
@@ -193,25 +193,25 @@ async def _search_some(searches: Sequence[_Search], context: RequestContext) -> 
         try:
             _fill_found(search, await future, context.api_version)
         except ApiError as error:
-            search.answer.error_code = _code(error.code, context.api_version)
+            search.partition_response.error_code = _code(error.code, context.api_version)
         except StorageError as error:
             search.replica.storage_failed(error)
-            search.answer.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+            search.partition_response.error_code = ErrorCode.KAFKA_STORAGE_ERROR
         except Exception:
-            logger.exception("no offset of %s for %d", search.replica.topic_partition, search.asked.timestamp)
-            search.answer.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
+            logger.exception("no offset of %s for %d", search.replica.topic_partition, search.requested.timestamp)
+            search.partition_response.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
 
 
 def _search(search: _Search) -> Callable[[], TimestampAndOffset | None]:
     replica_log, limit = search.replica.log, search.replica.settings.rules.max_decompressed_bytes
-    if search.asked.timestamp == MAX_TIMESTAMP:
+    if search.requested.timestamp == MAX_TIMESTAMP:
         return lambda: replica_log.offset_of_max_timestamp(max_decompressed_bytes=limit)
-    return lambda: replica_log.offset_for_timestamp(search.asked.timestamp, max_decompressed_bytes=limit)
+    return lambda: replica_log.offset_for_timestamp(search.requested.timestamp, max_decompressed_bytes=limit)
 
 
 def _fill_found(search: _Search, found: TimestampAndOffset | None, version: int) -> None:
     if found is not None and found.offset < search.end_offset:
-        _fill(search.answer, found, version)
+        _fill(search.partition_response, found, version)
     elif search.is_behind:
         raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
 

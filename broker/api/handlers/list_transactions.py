@@ -7,7 +7,7 @@ Counterpart: KafkaApis.handleListTransactionsRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.listing import ListFilter, states_of
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
@@ -16,7 +16,7 @@ from protocol.patterns.pattern import compile_pattern
 from protocol.patterns.syntax import PatternError
 
 
-def handle(request: ListTransactionsRequest, context: RequestContext) -> Answer[ListTransactionsResponse]:
+def handle(request: ListTransactionsRequest, context: RequestContext) -> ResultOrFuture[ListTransactionsResponse]:
     states, unknown = states_of(request.state_filters)
     matches = None
     if request.transactional_id_pattern:

@@ -14,13 +14,13 @@ from broker.api.handlers.committed_topics import merge_results, split_committabl
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import commit_error
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 TOPIC_ID_VERSION: Final = 10
 
 
-def handle(request: OffsetCommitRequest, context: RequestContext) -> Answer[OffsetCommitResponse]:
+def handle(request: OffsetCommitRequest, context: RequestContext) -> ResultOrFuture[OffsetCommitResponse]:
     accepted, others = split_committable(request.topics, context, by_id=context.api_version >= TOPIC_ID_VERSION)
     refused = [
         result for topic, error in others for result in commit_error(OffsetCommitRequest(topics=[topic]), error).topics

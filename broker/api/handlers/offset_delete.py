@@ -6,7 +6,7 @@ Counterpart: KafkaApis.handleOffsetDeleteRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
@@ -15,7 +15,7 @@ RequestTopic = OffsetDeleteRequest.OffsetDeleteRequestTopic
 ResponseTopic = OffsetDeleteResponse.OffsetDeleteResponseTopic
 
 
-def handle(request: OffsetDeleteRequest, context: RequestContext) -> Answer[OffsetDeleteResponse]:
+def handle(request: OffsetDeleteRequest, context: RequestContext) -> ResultOrFuture[OffsetDeleteResponse]:
     topics = context.node.metadata.image.topics.by_name
     known: list[RequestTopic] = []
     refused: list[ResponseTopic] = []

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import fetch_group_error
-from broker.coordinator.runtime.results import Answer, gather_results, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import TopicsImage
@@ -58,7 +58,7 @@ async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -
     return response.encoded()
 
 
-def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -> Answer[ResponseGroup]:
+def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -> ResultOrFuture[ResponseGroup]:
     if not context.allows(Operation.DESCRIBE, ResourceType.GROUP, group.group_id):
         return fetch_group_error(group, ErrorCode.GROUP_AUTHORIZATION_FAILED, context.api_version)
     topics = context.node.metadata.image.topics

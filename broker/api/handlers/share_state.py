@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.results import answer_of
+from broker.coordinator.runtime.results import result_or_future
 from broker.coordinator.share_state.messages import calls_in, response_of
 from broker.coordinator.share_state.values import SharePartitionKey, StateResult
 from broker.environment.deferred import Deferred
@@ -36,4 +36,4 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
 
     for key, call in calls:
         context.node.share_coordinator.call(key, call, partial(take, key))
-    return answer_of(response)
+    return result_or_future(response)

@@ -12,7 +12,7 @@ from broker.api.handlers.group_requests import client_of, with_offsets_topic
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode, some_of
 from broker.coordinator.groups.streams.topology import check_names, topics_named
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
@@ -31,7 +31,7 @@ def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> Ha
         if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, names, str):
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
-    def heartbeat() -> Answer[StreamsGroupHeartbeatResponse]:
+    def heartbeat() -> ResultOrFuture[StreamsGroupHeartbeatResponse]:
         result = context.node.groups.streams.heartbeat(client_of(context), request)
         return map_result(result, lambda result: _respond(result, context))
 

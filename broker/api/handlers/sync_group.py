@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
@@ -16,7 +16,7 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 PROTOCOL_VERSION: Final = 5
 
 
-def handle(request: SyncGroupRequest, context: RequestContext) -> Answer[SyncGroupResponse]:
+def handle(request: SyncGroupRequest, context: RequestContext) -> ResultOrFuture[SyncGroupResponse]:
     names_protocol = request.protocol_type is not None and request.protocol_name is not None
     if context.api_version >= PROTOCOL_VERSION and not names_protocol:
         return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL)

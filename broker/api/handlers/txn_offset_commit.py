@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.errors import txn_commit_error
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
@@ -38,7 +38,7 @@ _KNOWN_ERRORS_BEFORE_LOADING: Final[Mapping[int, int]] = {
 
 def handle(
     request: TxnOffsetCommitRequest, context: RequestContext
-) -> Answer[TxnOffsetCommitResponse] | Coroutine[Any, Any, Answer[TxnOffsetCommitResponse]]:
+) -> ResultOrFuture[TxnOffsetCommitResponse] | Coroutine[Any, Any, ResultOrFuture[TxnOffsetCommitResponse]]:
     version = context.api_version
     accepted, others = split_committable(request.topics, context, by_id=version >= TOPIC_ID_VERSION)
     refused = [
@@ -60,7 +60,7 @@ def handle(
     if isinstance(response, TxnOffsetCommitResponse | asyncio.Future):
         return map_result(response, respond)
 
-    async def when_verified() -> Answer[TxnOffsetCommitResponse]:
+    async def when_verified() -> ResultOrFuture[TxnOffsetCommitResponse]:
         return map_result(await response, respond)
 
     return when_verified()

@@ -6,9 +6,9 @@ Counterpart: KafkaApis.handleWriteTxnMarkersRequest.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
 
-def handle(request: WriteTxnMarkersRequest, context: RequestContext) -> Answer[WriteTxnMarkersResponse]:
+def handle(request: WriteTxnMarkersRequest, context: RequestContext) -> ResultOrFuture[WriteTxnMarkersResponse]:
     return context.node.transaction_markers.write(request)

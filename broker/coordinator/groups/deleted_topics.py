@@ -73,10 +73,10 @@ class _Removal:
                 self._again.extend(found)
                 self._start(RETRY_MS)
 
-        sweep = Sweep(self._timers, self._key, self._gone(found), self._tombstones, on_end)
+        sweep = Sweep(self._timers, self._key, self._offsets_to_remove(found), self._tombstones, on_end)
         self._timers.schedule(self._key, delay_ms, sweep.run_slice)
 
-    def _gone(self, found: list[str]) -> Iterator[OffsetKey | None]:
+    def _offsets_to_remove(self, found: list[str]) -> Iterator[OffsetKey | None]:
         """Yields where offsets are to be removed. The groups that have some go to `found`."""
         for group_id in chain(_drain(self._again), self._unseen):
             yield None

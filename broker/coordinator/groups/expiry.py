@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from broker.coordinator.groups.counters import GroupCounters
@@ -30,22 +31,14 @@ logger = logging.getLogger(__name__)
 EXPIRY_KEY: Final = ("expire-group-metadata",)
 
 
+@dataclass(eq=False, repr=False)
 class OffsetExpiry:
-    def __init__(
-        self,
-        topic_partition: TopicPartition,
-        groups: Groups,
-        store: OffsetStore,
-        settings: GroupSettings,
-        timers: ShardTimers,
-        counters: GroupCounters,
-    ) -> None:
-        self._topic_partition = topic_partition
-        self._groups = groups
-        self._store = store
-        self._settings = settings
-        self._timers = timers
-        self._counters = counters
+    _topic_partition: TopicPartition
+    _groups: Groups
+    _store: OffsetStore
+    _settings: GroupSettings
+    _timers: ShardTimers
+    _counters: GroupCounters
 
     def schedule(self) -> None:
         self._timers.schedule(EXPIRY_KEY, self._settings.offsets_retention_check_interval_ms, self._remove_offsets)

@@ -19,6 +19,7 @@ from protocol.schema import Message
 MEMBER_EPOCH_VERSION: Final = 9
 """The first version of OffsetCommit that members of the newer protocols may use."""
 STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
+"""The types of the StreamsGroup*Key classes, which are imported only when a streams group exists."""
 
 
 class ClientInfo(NamedTuple):

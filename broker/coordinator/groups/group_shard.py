@@ -32,7 +32,7 @@ from protocol.coordinator.group import (
     OffsetCommitValue,
 )
 from protocol.coordinator.partitioning import table_position
-from protocol.coordinator.serde import GROUP_RECORDS, CoordinatorRecord
+from protocol.coordinator.serde import GROUP_RECORDS, CoordinatorRecord, record_types_of
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 NO_PRODUCER_ID: Final = -1
-OFFSET_RECORD_TYPES: Final = frozenset({0, 1})
+OFFSET_RECORD_TYPES: Final = record_types_of(LegacyOffsetCommitKey, OffsetCommitKey)
 DESCRIBE_NOT_FOUND_VERSION: Final = 6
 DEAD: Final = "Dead"
 """The state that DescribeGroups gives to a group that is not there."""

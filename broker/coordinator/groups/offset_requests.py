@@ -6,6 +6,7 @@ Counterpart: OffsetMetadataManager; KIP-447, KIP-496.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from broker.coordinator.groups.counters import GroupCounters
@@ -27,21 +28,14 @@ DEFAULT_RETENTION_TIME: Final = -1
 INVALID_OFFSET: Final = -1
 
 
+@dataclass(eq=False, repr=False)
 class OffsetRequests:
-    def __init__(
-        self,
-        groups: Groups,
-        store: OffsetStore,
-        on_commit: Callable[[str, str], None],
-        settings: GroupSettings,
-        counters: GroupCounters,
-    ) -> None:
-        """`on_commit` is called with (group id, member id) for each accepted sender."""
-        self._groups = groups
-        self._store = store
-        self._on_commit = on_commit
-        self._settings = settings
-        self._counters = counters
+    _groups: Groups
+    _store: OffsetStore
+    _on_commit: Callable[[str, str], None]
+    """Called with (group id, member id) for each accepted sender."""
+    _settings: GroupSettings
+    _counters: GroupCounters
 
     # ---- OffsetCommit
 

@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Final, Generic, TypeVar, cast
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
-from broker.coordinator.runtime.results import Answer, answer_of
+from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
 from broker.coordinator.runtime.runtime_context import RuntimeContext, RuntimeCounters, RuntimeSettings
 from broker.coordinator.runtime.shard import (
     CoordinatorResult,
@@ -206,14 +206,14 @@ class Coordinator(Generic[S]):
         failed: Callable[[ErrorCode], T],
         error_for_client: Callable[[ErrorCode], ErrorCode],
         transaction: TransactionContext | None = None,
-    ) -> Answer[T]:
-        answer: Deferred[T] = Deferred()
+    ) -> ResultOrFuture[T]:
+        deferred: Deferred[T] = Deferred()
 
         def complete(error: ErrorCode, reply: T | None) -> None:
-            answer.give(failed(error_for_client(error)) if error else cast(T, reply))
+            deferred.give(failed(error_for_client(error)) if error else cast(T, reply))
 
         self.runtime.perform(partition, name, operation, complete, transaction)
-        return answer_of(answer)
+        return result_or_future(deferred)
 
     async def _list_from_shards(
         self,
@@ -237,8 +237,8 @@ class Coordinator(Generic[S]):
                 return operation(shard, some, now_ms)
 
             while not is_done:
-                answer = self._list_from_shard(partition, name, list_some)
-                error, listed = await answer if isinstance(answer, asyncio.Future) else answer
+                deferred = self._list_from_shard(partition, name, list_some)
+                error, listed = await deferred if isinstance(deferred, asyncio.Future) else deferred
                 if error and error != ErrorCode.NOT_COORDINATOR:
                     return error, []
                 is_done |= bool(error)
@@ -248,7 +248,7 @@ class Coordinator(Generic[S]):
 
     def _list_from_shard(
         self, partition: int, name: str, operation: Operation[S, list[T]]
-    ) -> Answer[tuple[ErrorCode, list[T]]]:
-        answer = Deferred[tuple[ErrorCode, list[T]]]()
-        self.runtime.perform(partition, name, operation, lambda error, items: answer.give((error, items or [])))
-        return answer_of(answer)
+    ) -> ResultOrFuture[tuple[ErrorCode, list[T]]]:
+        deferred = Deferred[tuple[ErrorCode, list[T]]]()
+        self.runtime.perform(partition, name, operation, lambda error, items: deferred.give((error, items or [])))
+        return result_or_future(deferred)

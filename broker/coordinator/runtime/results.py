@@ -13,40 +13,42 @@ K = TypeVar("K")
 T = TypeVar("T")
 R = TypeVar("R")
 
-Answer: TypeAlias = T | asyncio.Future[T]
+ResultOrFuture: TypeAlias = T | asyncio.Future[T]
 
 
-def answer_of(result: Deferred[T]) -> Answer[T]:
+def result_or_future(result: Deferred[T]) -> ResultOrFuture[T]:
     """Returns the result if it is there, else a future of it."""
     return cast(T, result.result()) if result.done() else result.as_future()
 
 
-def gather_results(answers: Sequence[Answer[T]]) -> Answer[list[T]]:
+def gather_results(outcomes: Sequence[ResultOrFuture[T]]) -> ResultOrFuture[list[T]]:
     """Returns all responses as one, in their order. It is a value if none of them is a future."""
 
     async def gather() -> list[T]:
-        return [await answer if isinstance(answer, asyncio.Future) else answer for answer in answers]
+        return [await outcome if isinstance(outcome, asyncio.Future) else outcome for outcome in outcomes]
 
-    if any(isinstance(answer, asyncio.Future) for answer in answers):
+    if any(isinstance(outcome, asyncio.Future) for outcome in outcomes):
         return asyncio.get_running_loop().create_task(gather())
-    return list(cast(Sequence[T], answers))
+    return list(cast(Sequence[T], outcomes))
 
 
-async def query_in_batches(items: Sequence[K], size: int, ask: Callable[[Sequence[K]], Answer[list[T]]]) -> list[T]:
+async def query_in_batches(
+    items: Sequence[K], size: int, ask: Callable[[Sequence[K]], ResultOrFuture[list[T]]]
+) -> list[T]:
     """Queries `size` items at a time, yielding to the event loop in between, and returns all results."""
     found: list[T] = []
     for some in slices(items, size):
-        answer = ask(some)
-        found += await answer if isinstance(answer, asyncio.Future) else answer
+        outcome = ask(some)
+        found += await outcome if isinstance(outcome, asyncio.Future) else outcome
         await asyncio.sleep(0)
     return found
 
 
-def concat_results(answers: Sequence[Answer[list[T]]]) -> Answer[list[T]]:
+def concat_results(outcomes: Sequence[ResultOrFuture[list[T]]]) -> ResultOrFuture[list[T]]:
     """Returns the items of all responses as one list, in their order."""
-    return map_result(gather_results(answers), lambda parts: [item for part in parts for item in part])
+    return map_result(gather_results(outcomes), lambda parts: [item for part in parts for item in part])
 
 
-def map_result(answer: Answer[T], make: Callable[[T], R]) -> Answer[R]:
+def map_result(outcome: ResultOrFuture[T], make: Callable[[T], R]) -> ResultOrFuture[R]:
     """Returns the response that `make` makes of this one."""
-    return then(answer, make) if isinstance(answer, asyncio.Future) else make(answer)
+    return then(outcome, make) if isinstance(outcome, asyncio.Future) else make(outcome)

@@ -30,7 +30,7 @@ class _MessageFormat(NamedTuple):
     api_key: int
     name: str
     """The beginning of the names of the classes for a topic."""
-    answered: tuple[str, ...] = ()
+    response_fields: tuple[str, ...] = ()
     """The numbers of a result that the response has."""
 
 
@@ -80,7 +80,7 @@ def response_of(api_key: int, results: Iterable[tuple[SharePartitionKey, StateRe
     response: Any = response_class(api_key)
 
     def partition(key: SharePartitionKey, result: StateResult) -> object:
-        fields = {} if result.error else {name: getattr(result, name) for name in form.answered}
+        fields = {} if result.error else {name: getattr(result, name) for name in form.response_fields}
         if result.batches:
             fields["state_batches"] = listed_as(response.StateBatch, result.batches)
         return response.PartitionResult(
@@ -99,7 +99,7 @@ def results_in(group_id: str, response: Any) -> dict[SharePartitionKey, StateRes
             ErrorCode(each.error_code),
             each.error_message if each.error_code else None,
             batches=batches_of(getattr(each, "state_batches", ())) or (),
-            **{name: getattr(each, name) for name in form.answered},
+            **{name: getattr(each, name) for name in form.response_fields},
         )
         for key, each in _partitions(group_id, response.results)
     }

@@ -20,7 +20,7 @@ from protocol.schema import Message, UnsupportedVersionError
 
 logger = logging.getLogger(__name__)
 
-UNANSWERED: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
+NO_RESPONSE: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
 
 _Calls: TypeAlias = dict[SharePartitionKey, tuple[Call, Callable[[StateResult], None]]]
 
@@ -67,7 +67,7 @@ class RemoteCoordinator:
             logger.exception("the share coordinator at %s could not be asked", self.endpoint)
         finally:
             for key, (_, give) in calls.items():
-                give(results.get(key, UNANSWERED))
+                give(results.get(key, NO_RESPONSE))
 
     def close(self) -> None:
         """Ends all calls as unanswered."""
@@ -77,4 +77,4 @@ class RemoteCoordinator:
         waiting, self._waiting = self._waiting, {}
         for calls in waiting.values():
             for _, give in calls.values():
-                give(UNANSWERED)
+                give(NO_RESPONSE)

@@ -85,6 +85,6 @@ class ShareCoordinator(Coordinator["ShareShard"]):
         self.runtime.perform(
             state_partition_for(key, self._partitions),
             "share-state",
-            lambda shard, now_ms: shard.answer(key, call, now_ms),
+            lambda shard, now_ms: shard.handle(key, call, now_ms),
             lambda error, result: give(refusal(append_error(error)) if result is None else result),
         )

@@ -79,7 +79,7 @@ class ShareShard:
 
     # ---- calls
 
-    def answer(self, key: SharePartitionKey, call: Call, now_ms: int) -> CoordinatorResult[StateResult]:
+    def handle(self, key: SharePartitionKey, call: Call, now_ms: int) -> CoordinatorResult[StateResult]:
         record: CoordinatorRecord | None
         try:
             _check_number(key.partition, "partition id")

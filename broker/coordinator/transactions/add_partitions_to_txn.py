@@ -17,7 +17,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 from typing import Protocol
 
-from broker.coordinator.runtime.results import Answer, answer_of, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, result_or_future
 from broker.coordinator.transactions.transaction_verification import ProducerTransaction, SupportedOperation
 from broker.environment.deferred import Deferred
 from broker.metadata.image import MetadataImage
@@ -42,12 +42,12 @@ class CoordinatorConnection(Protocol):
     def close(self) -> None: ...
 
 
-LocalCoordinator = Callable[[AddPartitionsToTxnRequest], Answer[AddPartitionsToTxnResponse]]
+LocalCoordinator = Callable[[AddPartitionsToTxnRequest], ResultOrFuture[AddPartitionsToTxnResponse]]
 """This broker's transaction coordinator, with the same request and response as a remote one."""
 
 
 class _PendingRequest:
-    __slots__ = ("answer", "operation", "partitions", "transaction")
+    __slots__ = ("deferred", "operation", "partitions", "transaction")
 
     def __init__(
         self,
@@ -58,11 +58,11 @@ class _PendingRequest:
         self.transaction = transaction
         self.partitions = partitions
         self.operation = operation
-        self.answer: Deferred[Errors] = Deferred()
+        self.deferred: Deferred[Errors] = Deferred()
         """The first response that is given counts."""
 
     def fail(self, code: ErrorCode) -> None:
-        self.answer.give(dict.fromkeys(self.partitions, code))
+        self.deferred.give(dict.fromkeys(self.partitions, code))
 
     def request(self) -> RequestTransaction:
         topics: dict[str, list[int]] = {}
@@ -102,7 +102,7 @@ class AddPartitionsToTxnManager:
 
     def ask(
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
-    ) -> Answer[Errors]:
+    ) -> ResultOrFuture[Errors]:
         """Asks the coordinator. The response has the errors of partitions, in terms that producers know."""
         pending = _PendingRequest(transaction, partitions, operation)
         broker_id = self._coordinator_of(transaction.transactional_id)
@@ -118,7 +118,7 @@ class AddPartitionsToTxnManager:
                     broker.close()
                 broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
             broker.ask(pending)
-        return map_result(answer_of(pending.answer), self._count_failures)
+        return map_result(result_or_future(pending.deferred), self._count_failures)
 
     def _count_failures(self, errors: Errors) -> Errors:
         self.failures += len(errors)
@@ -132,21 +132,21 @@ class AddPartitionsToTxnManager:
         return None if partition is None or partition.leader < 0 else partition.leader
 
     def _ask_here(self, pending: _PendingRequest) -> None:
-        def answered(response: AddPartitionsToTxnResponse) -> None:
+        def on_response(response: AddPartitionsToTxnResponse) -> None:
             _complete_requests(response, {pending.transaction.transactional_id: pending})
             pending.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
 
         def done(later: asyncio.Future[AddPartitionsToTxnResponse]) -> None:
             try:
-                answered(later.result())
+                on_response(later.result())
             finally:
                 pending.fail(ErrorCode.NETWORK_EXCEPTION)
 
-        answer = self.local(AddPartitionsToTxnRequest(transactions=[pending.request()]))
-        if isinstance(answer, asyncio.Future):
-            answer.add_done_callback(done)
+        deferred = self.local(AddPartitionsToTxnRequest(transactions=[pending.request()]))
+        if isinstance(deferred, asyncio.Future):
+            deferred.add_done_callback(done)
         else:
-            answered(answer)
+            on_response(deferred)
 
     def close(self) -> None:
         """Fails all pending requests."""
@@ -195,7 +195,7 @@ class _BrokerQueue:
         except UnsupportedVersionError as error:
             logger.warning("%s cannot verify transactions, so none is verified: %s", self.endpoint, error)
             for pending in requests.values():
-                pending.answer.give({})
+                pending.deferred.give({})
         except OSError as error:
             # Another place logs which brokers cannot be reached, and not for each producer.
             logger.debug("%s could not be reached to verify transactions: %s", self.endpoint, str(error) or repr(error))
@@ -227,12 +227,12 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
             pending.fail(code)
         return
     for result in response.results_by_transaction:
-        asked = requests.get(result.transactional_id)
-        if asked is not None:
-            asked.answer.give(
+        requested = requests.get(result.transactional_id)
+        if requested is not None:
+            requested.deferred.give(
                 {
                     TopicPartition(topic.name, each.partition_index): _error_for_producer(
-                        each.partition_error_code, asked.operation
+                        each.partition_error_code, requested.operation
                     )
                     for topic in result.topic_results
                     for each in topic.results_by_partition

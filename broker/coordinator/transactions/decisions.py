@@ -24,11 +24,11 @@ from broker.coordinator.transactions.transaction import (
     ProducerIdAndEpoch,
     Transaction,
     TransactionState,
-    fenced,
+    fence_producer,
     identity_when_complete,
     is_exhausted,
     new_transaction,
-    prepared,
+    prepare_end,
     with_new_epoch,
     with_new_producer_id,
     with_partitions,
@@ -149,7 +149,7 @@ def end_transaction(
         return ErrorCode.PRODUCER_FENCED
     state = transaction.state
     if state is TransactionState.ONGOING:
-        return prepared(transaction, _decided(is_commit), 0, NO_PRODUCER_ID, now_ms)
+        return prepare_end(transaction, _prepare_state(is_commit), 0, NO_PRODUCER_ID, now_ms)
     if state is TransactionState.EMPTY or transaction.is_commit != is_commit:
         return ErrorCode.INVALID_TXN_STATE
     return ErrorCode.CONCURRENT_TRANSACTIONS if state.is_prepared else ErrorCode.NONE
@@ -195,7 +195,7 @@ def _end_with_bump(
             return ErrorCode.NONE if transaction.is_commit == is_commit else ErrorCode.INVALID_TXN_STATE
         if is_commit:
             return ErrorCode.INVALID_TXN_STATE
-    return _prepared_with_bump(transaction, _decided(is_commit), client_version, take_producer_id, now_ms)
+    return _prepared_with_bump(transaction, _prepare_state(is_commit), client_version, take_producer_id, now_ms)
 
 
 def _prepared_with_bump(
@@ -208,7 +208,7 @@ def _prepared_with_bump(
     next_producer_id = take_producer_id() if transaction.is_epoch_exhausted else NO_PRODUCER_ID
     if next_producer_id is None:
         return ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    return prepared(transaction, state, version, next_producer_id, now_ms)
+    return prepare_end(transaction, state, version, next_producer_id, now_ms)
 
 
 def abort_without_client(
@@ -220,8 +220,8 @@ def abort_without_client(
     abort = TransactionState.PREPARE_ABORT
     if server_version >= EPOCH_BUMP_VERSION:
         return _prepared_with_bump(transaction, abort, server_version, take_producer_id, now_ms)
-    return prepared(fenced(transaction), abort, 0, NO_PRODUCER_ID, now_ms)
+    return prepare_end(fence_producer(transaction), abort, 0, NO_PRODUCER_ID, now_ms)
 
 
-def _decided(is_commit: bool) -> TransactionState:
+def _prepare_state(is_commit: bool) -> TransactionState:
     return TransactionState.PREPARE_COMMIT if is_commit else TransactionState.PREPARE_ABORT

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, Final, Protocol
 
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.environment.environment import Clock
@@ -121,7 +121,7 @@ def _code(number: int) -> ErrorCode:
 class LocalMarkers(Protocol):
     """The partitions that this broker leads."""
 
-    def write(self, request: WriteTxnMarkersRequest) -> Answer[WriteTxnMarkersResponse]:
+    def write(self, request: WriteTxnMarkersRequest) -> ResultOrFuture[WriteTxnMarkersResponse]:
         """Handles WriteTxnMarkers locally, without a connection. Every marker is appended by the time this returns or
         soon after, and the response follows once it is replicated. It never raises; each partition has an error code.
         """
@@ -183,8 +183,8 @@ class MarkerSender:
         self._local_entries.clear()
         if self._alarm is not None:
             self._alarm.cancel()
-        for answer in self._local_responses:
-            answer.cancel()
+        for local_response in self._local_responses:
+            local_response.cancel()
         queues = list(self._queues.values())
         self._queues.clear()
         await asyncio.gather(*(queue.close() for queue in queues))
@@ -254,9 +254,9 @@ class MarkerSender:
         entries, self._local_entries = self.ready(self._local_entries), []
         if not entries:
             return
-        answer = self._local.write(request_of(entries))
-        if not isinstance(answer, asyncio.Future):
-            self.on_response(entries, answer)
+        local_response = self._local.write(request_of(entries))
+        if not isinstance(local_response, asyncio.Future):
+            self.on_response(entries, local_response)
             return
 
         def on_done(done: asyncio.Future[WriteTxnMarkersResponse]) -> None:
@@ -269,8 +269,8 @@ class MarkerSender:
             else:
                 self.on_response(entries, done.result())
 
-        self._local_responses.add(answer)
-        answer.add_done_callback(on_done)
+        self._local_responses.add(local_response)
+        local_response.add_done_callback(on_done)
 
     def ready(self, entries: Iterable[MarkerEntry]) -> list[MarkerEntry]:
         """Returns the entries that are still wanted, with the current epoch of the coordinator."""
@@ -385,9 +385,9 @@ class _MarkerQueue:
         except asyncio.CancelledError:
             self._asking.cancel()
             raise
-        asked, self._asking = self._asking, None
+        requested, self._asking = self._asking, None
         try:
-            response = asked.result()
+            response = requested.result()
         except (OSError, UnsupportedVersionError, asyncio.CancelledError) as error:
             logger.debug("markers could not be sent to %s: %s", self._peer, str(error) or repr(error))
             self._sender.failed(entries)

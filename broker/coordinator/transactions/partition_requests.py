@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from broker.coordinator.runtime.results import Answer, gather_results, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
 from protocol.errors import ErrorCode
@@ -40,7 +40,7 @@ class PartitionRequests:
         request: AddPartitionsToTxnRequest,
         version: int = NEWEST_VERSION,
         refused: Collection[str] = (),
-    ) -> Answer[AddPartitionsToTxnResponse]:
+    ) -> ResultOrFuture[AddPartitionsToTxnResponse]:
         """`version` is that of the request as it came. The response has the error codes of that version. `refused` are
         the topics to which the producer may not write."""
 
@@ -54,15 +54,15 @@ class PartitionRequests:
                 ]
             )
 
-        answers = [self._add(transaction, version, refused) for transaction in request.transactions]
-        return map_result(gather_results(answers), respond)
+        outcomes = [self._add(transaction, version, refused) for transaction in request.transactions]
+        return map_result(gather_results(outcomes), respond)
 
     def _add(
         self,
         transaction: AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction,
         version: int,
         refused: Collection[str],
-    ) -> Answer[Errors]:
+    ) -> ResultOrFuture[Errors]:
         partitions = [TopicPartition(topic.name, index) for topic in transaction.topics for index in topic.partitions]
         problems = {each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in partitions if not self._exists(each)}
         if refused:
@@ -70,10 +70,10 @@ class PartitionRequests:
         if problems:
             return {each: problems.get(each, ErrorCode.OPERATION_NOT_ATTEMPTED) for each in partitions}
         producer = ProducerIdAndEpoch(transaction.producer_id, transaction.producer_epoch)
-        transactional_id, asked = transaction.transactional_id, frozenset(partitions)
+        transactional_id, requested = transaction.transactional_id, frozenset(partitions)
         if transaction.verify_only:
             return map_result(
-                self._coordinator.verify_partitions(transactional_id, producer, asked),
+                self._coordinator.verify_partitions(transactional_id, producer, requested),
                 lambda errors: {each: errors[each] for each in partitions},
             )
         is_of_broker = version >= BATCH_VERSION
@@ -84,7 +84,9 @@ class PartitionRequests:
                 error = ErrorCode.INVALID_PRODUCER_EPOCH
             return dict.fromkeys(partitions, error)
 
-        return map_result(self._coordinator.add_partitions(transactional_id, producer, asked, client_version), respond)
+        return map_result(
+            self._coordinator.add_partitions(transactional_id, producer, requested, client_version), respond
+        )
 
 
 def _results(

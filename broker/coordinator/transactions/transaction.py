@@ -129,7 +129,7 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
     """A producer begins, in the next epoch, or once more in the one whose answer was lost."""
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
-    return _changed(
+    return _with_changes(
         transaction,
         now_ms,
         state=TransactionState.EMPTY,
@@ -146,7 +146,7 @@ def with_new_producer_id(
 ) -> Transaction:
     """A producer begins with another id, because the epochs of its old one are used up."""
     assert transaction.state.is_at_rest and producer_id != transaction.producer_id
-    return _changed(
+    return _with_changes(
         transaction,
         now_ms,
         state=TransactionState.EMPTY,
@@ -163,7 +163,7 @@ def with_partitions(
     transaction: Transaction, partitions: frozenset[TopicPartition], client_version: int, now_ms: int
 ) -> Transaction:
     assert not transaction.state.is_prepared
-    return _changed(
+    return _with_changes(
         transaction,
         now_ms,
         state=TransactionState.ONGOING,
@@ -173,7 +173,7 @@ def with_partitions(
     )
 
 
-def prepared(
+def prepare_end(
     transaction: Transaction, state: TransactionState, client_version: int, next_producer_id: int, now_ms: int
 ) -> Transaction:
     """The end of the transaction is decided, and cannot be taken back. From version 2 on this also ends the producer's
@@ -185,7 +185,7 @@ def prepared(
     if client_version >= EPOCH_BUMP_VERSION:
         last_epoch = epoch
         epoch = min(epoch + 1, EPOCH_MAX)
-    return _changed(
+    return _with_changes(
         transaction,
         now_ms,
         state=state,
@@ -197,19 +197,19 @@ def prepared(
     )
 
 
-def fenced(transaction: Transaction) -> Transaction:
+def fence_producer(transaction: Transaction) -> Transaction:
     """Returns the transaction in an epoch that no producer has, to be aborted at once. This is for versions whose
     aborts do not bump the epoch themselves."""
     epoch = min(transaction.epoch + 1, EPOCH_MAX)
     return msgspec.structs.replace(transaction, epoch=epoch, last_epoch=NO_PRODUCER_EPOCH)
 
 
-def completed(transaction: Transaction, now_ms: int) -> Transaction:
+def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
     """All markers are written. `last_epoch` stays the one that the client knew, even if the producer id changes."""
     assert transaction.state.is_prepared
     is_commit = transaction.state is TransactionState.PREPARE_COMMIT
     producer_id, epoch = identity_when_complete(transaction)
-    return _changed(
+    return _with_changes(
         transaction,
         now_ms,
         state=TransactionState.COMPLETE_COMMIT if is_commit else TransactionState.COMPLETE_ABORT,
@@ -227,7 +227,7 @@ def identity_when_complete(transaction: Transaction) -> tuple[int, int]:
     return transaction.producer_id, transaction.epoch
 
 
-def _changed(transaction: Transaction, now_ms: int, **changes: object) -> Transaction:
+def _with_changes(transaction: Transaction, now_ms: int, **changes: object) -> Transaction:
     return msgspec.structs.replace(
         transaction, previous_producer_id=transaction.producer_id, last_update_ms=now_ms, **changes
     )

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import TransactionMarker
 from broker.environment.environment import Clock
 from broker.replication.directories.slow_writes import AppendResult
@@ -57,26 +57,26 @@ class TransactionMarkers:
         self._clock = clock
         self._timeout_ms = timeout_ms
 
-    def write(self, request: WriteTxnMarkersRequest) -> Answer[WriteTxnMarkersResponse]:
+    def write(self, request: WriteTxnMarkersRequest) -> ResultOrFuture[WriteTxnMarkersResponse]:
         """Writes the markers of a request, in order within each partition. The response follows when all are committed
         or have failed."""
         count = sum(len(topic.partition_indexes) for each in request.markers for topic in each.topics)
         writing = _MarkerWrites(self._timeout_ms() / 1000)
         if count > APPENDS_PER_SLICE:
             return asyncio.get_running_loop().create_task(self._write_in_slices(request, writing))
-        for marker, partition in _wanted(request):
+        for marker, partition in _requested_markers(request):
             self._write_one(marker, partition, writing)
-        return writing.answer()
+        return writing.response()
 
     async def _write_in_slices(
         self, request: WriteTxnMarkersRequest, writing: _MarkerWrites
     ) -> WriteTxnMarkersResponse:
-        for number, (marker, partition) in enumerate(_wanted(request), 1):
+        for number, (marker, partition) in enumerate(_requested_markers(request), 1):
             self._write_one(marker, partition, writing)
             if number % APPENDS_PER_SLICE == 0:
                 await asyncio.sleep(0)
-        answer = writing.answer()
-        return await answer if isinstance(answer, asyncio.Future) else answer
+        outcome = writing.response()
+        return await outcome if isinstance(outcome, asyncio.Future) else outcome
 
     def _write_one(self, marker: TransactionMarker, partition: TopicPartition, writing: _MarkerWrites) -> None:
         replica = self._replicas.find(*partition)
@@ -98,11 +98,11 @@ class TransactionMarkers:
         def completed(error: ErrorCode) -> None:
             finish(ErrorCode.NOT_LEADER_OR_FOLLOWER if error in _NOT_READY else error)
 
-        answer = self._groups.complete_transaction(partition, marker)
-        if isinstance(answer, asyncio.Future):
-            answer.add_done_callback(lambda done: completed(done.result()))
+        outcome = self._groups.complete_transaction(partition, marker)
+        if isinstance(outcome, asyncio.Future):
+            outcome.add_done_callback(lambda done: completed(done.result()))
         else:
-            completed(answer)
+            completed(outcome)
 
     def _append(self, marker: TransactionMarker, replica: Replica, writing: _MarkerWrites, finish: OnOutcome) -> None:
         now_ms = self._clock.wall_ms()
@@ -170,7 +170,7 @@ class _MarkerWrites:
                 self._delayed = DelayedProduce(asyncio.get_running_loop(), self._timeout_s)
             self._delayed.wait_for(replica.high_watermark_waiters, end_offset, finish)
 
-    def answer(self) -> Answer[WriteTxnMarkersResponse]:
+    def response(self) -> ResultOrFuture[WriteTxnMarkersResponse]:
         if not self._open:
             return self._response()
         self._future = asyncio.get_running_loop().create_future()
@@ -185,7 +185,7 @@ class _MarkerWrites:
         )
 
 
-def _wanted(request: WriteTxnMarkersRequest) -> Iterator[tuple[TransactionMarker, TopicPartition]]:
+def _requested_markers(request: WriteTxnMarkersRequest) -> Iterator[tuple[TransactionMarker, TopicPartition]]:
     for each in request.markers:
         marker = TransactionMarker(
             each.producer_id,

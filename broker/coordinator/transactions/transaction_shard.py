@@ -39,7 +39,7 @@ from broker.coordinator.transactions.transaction import (
     ProducerIdAndEpoch,
     Transaction,
     TransactionState,
-    completed,
+    complete_end,
     identity_when_complete,
 )
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
@@ -190,7 +190,7 @@ class TransactionShard:
             return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
         if decision.state.is_prepared:
             logger.info("the transaction of %.200s is aborted, because its producer has restarted", transactional_id)
-            return self._decided(decision, ProducerReply(ErrorCode.CONCURRENT_TRANSACTIONS))
+            return self._record_decision(decision, ProducerReply(ErrorCode.CONCURRENT_TRANSACTIONS))
         reply = ProducerReply(ErrorCode.NONE, decision.producer_id, decision.epoch)
         return CoordinatorResult(reply, self._records(decision))
 
@@ -225,7 +225,7 @@ class TransactionShard:
             return CoordinatorResult(reply, saw=(transactional_id,))
         if isinstance(decision, ErrorCode):
             return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
-        return self._decided(decision, ProducerReply(ErrorCode.NONE, *identity_when_complete(decision)))
+        return self._record_decision(decision, ProducerReply(ErrorCode.NONE, *identity_when_complete(decision)))
 
     def describe(self, transactional_id: str) -> CoordinatorResult[DescribeTransactionsResponse.TransactionState]:
         described = DescribeTransactionsResponse.TransactionState(transactional_id=transactional_id)
@@ -278,7 +278,7 @@ class TransactionShard:
             self._announced[id(record.value)] = record.value, transaction
         return records
 
-    def _decided(self, transaction: Transaction, reply: ProducerReply) -> CoordinatorResult[ProducerReply]:
+    def _record_decision(self, transaction: Transaction, reply: ProducerReply) -> CoordinatorResult[ProducerReply]:
         transactional_id = transaction.transactional_id
         return CoordinatorResult(
             reply, self._records(transaction), on_done=lambda error, _: self._on_decided(transactional_id, error)
@@ -338,7 +338,7 @@ class TransactionShard:
                 del self.completing[transactional_id]
                 self._counters.count_completed(pending.is_commit)
 
-        return CoordinatorResult(None, self._records(completed(transaction, now_ms)), saw=(), on_done=on_done)
+        return CoordinatorResult(None, self._records(complete_end(transaction, now_ms)), saw=(), on_done=on_done)
 
     # ---- timeouts and expiry
 

@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Final
 
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.transactions.add_partitions_to_txn import AddPartitionsToTxnManager, Errors
 from broker.coordinator.transactions.transaction_verification import (
     ProducerTransaction,
@@ -36,20 +37,14 @@ _NO_ERRORS: Final[Errors] = {}
 _NOTHING_TO_VERIFY: Final = VerificationResult({}, {})
 
 
+@dataclass(eq=False, repr=False)
 class TransactionVerifier:
     """Implements Verifier."""
 
-    def __init__(
-        self,
-        replicas: ReplicaManager,
-        coordinators: AddPartitionsToTxnManager,
-        clock: Clock,
-        config: Callable[[], NodeConfig],
-    ) -> None:
-        self._replicas = replicas
-        self._coordinators = coordinators
-        self._clock = clock
-        self._config = config
+    _replicas: ReplicaManager
+    _coordinators: AddPartitionsToTxnManager
+    _clock: Clock
+    _config: Callable[[], NodeConfig]
 
     def verify(
         self,
@@ -68,10 +63,12 @@ class TransactionVerifier:
             begun.start(self._replicas, partition, sequence)
         if not begun.guards:
             return begun.verified()
-        answer = self._coordinators.ask(transaction, begun.guards.keys(), operation)
-        if isinstance(answer, asyncio.Future) or (asks_again and ErrorCode.CONCURRENT_TRANSACTIONS in answer.values()):
-            return self._ask(transaction, sequences, operation, asks_again, (begun, answer))
-        return begun.verified(answer)
+        outcome = self._coordinators.ask(transaction, begun.guards.keys(), operation)
+        if isinstance(outcome, asyncio.Future) or (
+            asks_again and ErrorCode.CONCURRENT_TRANSACTIONS in outcome.values()
+        ):
+            return self._ask(transaction, sequences, operation, asks_again, (begun, outcome))
+        return begun.verified(outcome)
 
     def _is_written_to(self, partition: TopicPartition) -> bool:
         replica = self._replicas.find(*partition)
@@ -109,21 +106,21 @@ class TransactionVerifier:
         sequences: Mapping[TopicPartition, int],
         operation: SupportedOperation,
         asks_again: bool,
-        asked: tuple[_PendingVerifications, Answer[Errors]] | None = None,
+        requested: tuple[_PendingVerifications, ResultOrFuture[Errors]] | None = None,
     ) -> VerificationResult:
-        """`asked` is the first question with its response, if it was asked already."""
+        """`requested` is the first question with its response, if it was asked already."""
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
         give_up_s = self._clock.monotonic() + timeout_s
         pause_ms = FIRST_PAUSE_MS
         while True:
-            if asked is None:
+            if requested is None:
                 begun = await self._begin(transaction, sequences, operation)
                 if not begun.guards:
                     return begun.verified()
-                asked = begun, self._coordinators.ask(transaction, begun.guards.keys(), operation)
-            begun, answer = asked
-            errors = await answer if isinstance(answer, asyncio.Future) else answer
+                requested = begun, self._coordinators.ask(transaction, begun.guards.keys(), operation)
+            begun, outcome = requested
+            errors = await outcome if isinstance(outcome, asyncio.Future) else outcome
             if (
                 not asks_again
                 or ErrorCode.CONCURRENT_TRANSACTIONS not in errors.values()
@@ -132,7 +129,7 @@ class TransactionVerifier:
                 return begun.verified(errors)
             await asyncio.sleep(min(pause_ms, config.add_partitions_to_txn_retry_backoff_ms) / 1000)
             pause_ms *= 2
-            asked = None
+            requested = None
 
 
 class _PendingVerifications:

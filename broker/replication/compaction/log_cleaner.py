@@ -411,18 +411,18 @@ class LogCleaner:
                 logger.info("%s: %s", replica.topic_partition, describe_pass(found, result))
                 self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
         except CompactionError as error:
-            self._failed(replica, error)
+            self._on_failure(replica, error)
         except StorageError as error:
             replica.storage_failed(error)
         except Exception as error:
             logger.exception("compacting %s failed", replica.topic_partition)
-            self._failed(replica, CompactionError(repr(error)))
+            self._on_failure(replica, CompactionError(repr(error)))
         finally:
             del self._passes[replica]
             self._share_rate()
             self._has_news.set()
 
-    def _failed(self, replica: Replica, error: CompactionError) -> None:
+    def _on_failure(self, replica: Replica, error: CompactionError) -> None:
         if replica.is_stopped or self._is_stopping:
             return
         now_s = self._clock.monotonic()

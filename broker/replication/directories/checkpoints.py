@@ -50,9 +50,9 @@ class CheckpointWriter:
         job = directories.begin_checkpoint(directory)
         # Even without changes, an earlier write of the same data may be in progress, so wait for the lane.
         written = self._manager.run_in_order(log_dir, _nothing if job is None else job.run)
-        written.add_done_callback(lambda _: self._written(log_dir, done))
+        written.add_done_callback(lambda _: self._on_written(log_dir, done))
 
-    def _written(self, log_dir: str, done: Done) -> None:
+    def _on_written(self, log_dir: str, done: Done) -> None:
         _finish(done)
         waiting = self._next.pop(log_dir)
         if waiting is not None:

@@ -46,9 +46,9 @@ class Flusher:
             return
         started_s = self._clock.monotonic()
         future = self._executor.lane(log.log_dir).run(job.run)
-        future.add_done_callback(lambda done: self._done(replica, job, done, started_s))
+        future.add_done_callback(lambda done: self._on_flushed(replica, job, done, started_s))
 
-    def _done(self, replica: Replica, job: FlushJob, future: asyncio.Future[None], started_s: float) -> None:
+    def _on_flushed(self, replica: Replica, job: FlushJob, future: asyncio.Future[None], started_s: float) -> None:
         self.durations.add(self._clock.monotonic() - started_s)
         log = replica.log
         is_wanted = replica in self._again

@@ -15,7 +15,7 @@ from typing import Final
 
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
-from broker.environment.time_slicing import group_by, result_of, slices
+from broker.environment.time_slicing import compute_in_slices, group_by, slices
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
@@ -133,7 +133,7 @@ class LogMaintenance:
     async def remove_files(self) -> None:
         """Removes deleted logs and segments once file.delete.delay.ms has passed."""
         lane = self._executor.lane(REMOVAL_LANE)
-        for job in await result_of(self._directories.take_deletions(self._clock.wall_ms()), self._clock):
+        for job in await compute_in_slices(self._directories.take_deletions(self._clock.wall_ms()), self._clock):
             try:
                 await lane.run(job)
             except StorageError as error:

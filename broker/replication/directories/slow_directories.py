@@ -117,7 +117,7 @@ class DirectoryThread:
             await turn.wait()
 
     def _start(self) -> None:
-        self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._done)
+        self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._on_done)
 
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
         """Runs work on the thread for up to STRETCH_S. Returns the results, and the time of the last slow write or
@@ -139,7 +139,7 @@ class DirectoryThread:
                 break
         return outcomes, slow_s
 
-    def _done(self, future: asyncio.Future[tuple[list[WorkResult], float]]) -> None:
+    def _on_done(self, future: asyncio.Future[tuple[list[WorkResult], float]]) -> None:
         if future.cancelled():
             works, self._waiting, self._is_busy = self._waiting, deque(), False  # The node stops.
             for work in works:

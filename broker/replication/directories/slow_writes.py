@@ -139,16 +139,16 @@ class WriteQueue:
             self._start()
 
     def _start(self) -> None:
-        writes = self._accepted()
+        writes = self._take_writes()
         if not writes:
             return
         self.is_writing = True
         leader_epoch = self._replica.state.leader_epoch
         self._host.directory_thread(self._replica.log.log_dir).run(
-            lambda: self._write(writes, leader_epoch), lambda outcome: self._written(writes, leader_epoch, outcome)
+            lambda: self._write(writes, leader_epoch), lambda outcome: self._on_written(writes, leader_epoch, outcome)
         )
 
-    def _accepted(self) -> list[_Write]:
+    def _take_writes(self) -> list[_Write]:
         """Takes the next writes off the queue, and refuses those that the replica's state no longer allows."""
         writes: list[_Write] = []
         while self._pending and len(writes) < WRITES_AT_ONCE:
@@ -189,7 +189,7 @@ class WriteQueue:
             except Exception as error:
                 write.error = failure = error
 
-    def _written(self, writes: list[_Write], leader_epoch: int, outcome: WorkResult | None) -> None:
+    def _on_written(self, writes: list[_Write], leader_epoch: int, outcome: WorkResult | None) -> None:
         self.is_writing = False
         replica = self._replica
         if outcome is None:

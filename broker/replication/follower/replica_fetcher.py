@@ -301,9 +301,9 @@ class ReplicaFetcher:
         response = await self._connect().send(request)
         assert isinstance(response, ListOffsetsResponse)
         found = {
-            TopicPartition(topic.name, answer.partition_index): answer
+            TopicPartition(topic.name, partition_response.partition_index): partition_response
             for topic in response.topics
-            for answer in topic.partitions
+            for partition_response in topic.partitions
         }
         missing = ListOffsetsResponse.ListOffsetsPartitionResponse(error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return {state: found.get(state.replica.topic_partition, missing) for state in states}
@@ -313,7 +313,7 @@ class ReplicaFetcher:
     async def _take(self, response: FetchResponse, *, is_full: bool) -> None:
         """Handles the leader's response. `is_full` means that the request listed all partitions, as it does for a new
         session."""
-        code, partitions = self.machine.answered(response)
+        code, partitions = self.machine.on_response(response)
         if code != ErrorCode.NONE:
             if is_full:
                 raise ApiError(code)

@@ -36,9 +36,9 @@ class FollowerStartOffsets:
     def _write(self, replica: Replica) -> None:
         offset = replica.log.log_start_offset
         written = self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
-        written.add_done_callback(lambda _: self._written(replica, offset))
+        written.add_done_callback(lambda _: self._on_written(replica, offset))
 
-    def _written(self, replica: Replica, offset: int) -> None:
+    def _on_written(self, replica: Replica, offset: int) -> None:
         log = replica.log
         if replica.is_stopped or log.failure is not None:
             self._reported.pop(replica, None)

@@ -332,7 +332,7 @@ class FetcherStateMachine:
         """Records that the request got no response."""
         self.session.failed()
 
-    def answered(
+    def on_response(
         self, response: FetchResponse
     ) -> tuple[ErrorCode, list[tuple[FetchState, FetchResponse.PartitionData]]]:
         """Returns the error of the whole response, and the partitions to `judge`."""

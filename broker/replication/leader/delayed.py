@@ -119,11 +119,11 @@ class DelayedFetch(Deferred[Any]):
     them. The manager then completes it, once, in a slice of the loop."""
 
     __slots__ = (
-        "_asked",
         "_available",
         "_min_bytes",
         "_on_complete",
         "_probe",
+        "_requested",
         "_size",
         "_timer",
         "has_news",
@@ -135,7 +135,7 @@ class DelayedFetch(Deferred[Any]):
         loop: asyncio.AbstractEventLoop,
         timeout_s: float,
         min_bytes: int,
-        asked: dict[Replica, Any],
+        requested: dict[Replica, Any],
         available: dict[Replica, int],
         probe: Callable[[Replica, Any], int],
         on_ready: Callable[[DelayedFetch], None],
@@ -143,12 +143,12 @@ class DelayedFetch(Deferred[Any]):
     ) -> None:
         """`on_ready` is called on timeout, and `on_complete` must set the result.
 
-        `asked` has the request for each partition, and `available` its readable bytes. `probe` returns the current
+        `requested` has the request for each partition, and `available` its readable bytes. `probe` returns the current
         number.
         """
         super().__init__()
         self._min_bytes = min_bytes
-        self._asked = asked
+        self._requested = requested
         self._available = available
         self._size = sum(available.values())
         self._probe = probe
@@ -160,16 +160,16 @@ class DelayedFetch(Deferred[Any]):
         for replica in available:
             replica.fetches[self] = None
 
-    def watch(self, replica: Replica, asked: FetchPartition) -> None:
+    def watch(self, replica: Replica, requested: FetchPartition) -> None:
         """Waits for one partition more, which had nothing to read until now."""
         if not self.is_complete:
-            self._asked[replica], self._available[replica] = asked, 0
+            self._requested[replica], self._available[replica] = requested, 0
             replica.fetches[self] = None
 
     def is_satisfied_by(self, replica: Replica) -> bool:
         """Rechecks a partition that has new data."""
         self.has_news = True
-        size = self._probe(replica, self._asked[replica])
+        size = self._probe(replica, self._requested[replica])
         self._size += size - self._available[replica]
         self._available[replica] = size
         return self._size >= self._min_bytes

@@ -19,7 +19,7 @@ import msgspec
 
 from broker.environment.file_range import FileRange
 from broker.replication.leader.caught_up import CaughtUpFollower
-from broker.replication.leader.fetch_sessions import Answers, FetchPartition
+from broker.replication.leader.fetch_sessions import FetchPartition, PartitionResponses
 from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
 from protocol.compiler import shared_default
@@ -84,12 +84,12 @@ class DiskLookup(NamedTuple):
 
 
 class FetchResult:
-    __slots__ = ("answers", "asked", "available", "cold", "failures", "is_urgent", "remaining_bytes", "size")
+    __slots__ = ("available", "cold", "failures", "is_urgent", "remaining_bytes", "requested", "responses", "size")
 
     def __init__(self, remaining_bytes: int) -> None:
         self.remaining_bytes = remaining_bytes
         """The remaining byte budget."""
-        self.answers: Answers = []
+        self.responses: PartitionResponses = []
         self.size = 0
         self.is_urgent = False
         """Whether there is an error, a divergence or a preferred read replica, which must be returned without
@@ -97,7 +97,7 @@ class FetchResult:
         self.cold: list[DiskLookup] = []
         self.failures: list[tuple[Replica, StorageError]] = []
         """Failures on an executor, for the event loop to report."""
-        self.asked: dict[Replica, FetchPartition] = {}
+        self.requested: dict[Replica, FetchPartition] = {}
         """The replicas at which the fetch can wait for more data, with the request for each."""
         self.available: dict[Replica, int] = {}
         """The bytes that each of them had."""
@@ -119,24 +119,24 @@ def read_all(
         result = FetchResult(params.max_bytes)
     find = manager.find
     remaining_bytes, min_one_batch = result.remaining_bytes, not result.size
-    for asked in partitions:
+    for requested in partitions:
         try:
-            found = None if asked.topic is None else find(asked.topic, asked.partition)
-            if found is None or found.topic_id != asked.topic_id:
-                found = manager.replica_to_read(asked)  # raises the reason if there is none
+            found = None if requested.topic is None else find(requested.topic, requested.partition)
+            if found is None or found.topic_id != requested.topic_id:
+                found = manager.replica_to_read(requested)  # raises the reason if there is none
             replica = found
             data, size = _read(
                 manager,
                 replica,
                 params,
-                asked,
-                min(asked.max_bytes, remaining_bytes),
+                requested,
+                min(requested.max_bytes, remaining_bytes),
                 min_one_batch,
                 is_first_read,
                 wait,
             )
         except ApiError as error:
-            data, size = failed(asked, error.code), 0
+            data, size = error_partition_data(requested, error.code), 0
             result.is_urgent = result.is_urgent or error.code not in NOT_URGENT
             if error.code == ErrorCode.CORRUPT_MESSAGE:
                 replica.stats.failed_fetch_requests += 1  # Kafka counts only unexpected errors.
@@ -145,20 +145,20 @@ def read_all(
                 result.failures.append((replica, error))
             else:
                 replica.storage_failed(error)
-            data, size = failed(asked, ErrorCode.KAFKA_STORAGE_ERROR), 0
+            data, size = error_partition_data(requested, ErrorCode.KAFKA_STORAGE_ERROR), 0
             result.is_urgent = True
         except BlockingIOError:
             replica_log = replica.log
-            result.cold.append(DiskLookup(replica_log, asked.fetch_offset, _end_offset(replica_log, params)))
+            result.cold.append(DiskLookup(replica_log, requested.fetch_offset, _end_offset(replica_log, params)))
             continue
         else:
             if (
                 data.diverging_epoch is not _NO_DIVERGENCE
                 or data.preferred_read_replica >= 0
-                or (params.replica_id >= 0 and replica.should_propagate_high_watermark(asked.high_watermark))
+                or (params.replica_id >= 0 and replica.should_propagate_high_watermark(requested.high_watermark))
             ):
                 result.is_urgent = True
-            result.asked[replica] = asked
+            result.requested[replica] = requested
             result.available[replica] = size
         if size:
             min_one_batch = False
@@ -166,29 +166,29 @@ def read_all(
             is_last = isinstance(data.records, list) and replica.log.are_files_scarce
             remaining_bytes = 0 if is_last else max(0, remaining_bytes - size)
             result.size += size
-        result.answers.append((asked, data))
+        result.responses.append((requested, data))
     result.remaining_bytes = remaining_bytes
     return result
 
 
-def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchParams, asked: FetchPartition) -> int:
+def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchParams, requested: FetchPartition) -> int:
     """Returns the bytes that a waiting fetch would now get from this partition, or a huge number to make it read
     again."""
     try:
-        replica.check_epoch(asked.current_leader_epoch, leader_only=params.leader_only)
+        replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)
         partition_log = replica.log
-        if params.is_from_follower and replica.should_propagate_high_watermark(asked.high_watermark):
+        if params.is_from_follower and replica.should_propagate_high_watermark(requested.high_watermark):
             return params.min_bytes
         if params.is_from_follower and manager.is_held_back(replica, params.replica_id):
             return 0
         end_offset = _end_offset(partition_log, params)
-        recent = partition_log.locate_recent(asked.fetch_offset, asked.max_bytes, end_offset)
+        recent = partition_log.locate_recent(requested.fetch_offset, requested.max_bytes, end_offset)
         if recent is not None:
             return recent[2]
-        found = partition_log.read(asked.fetch_offset, asked.max_bytes, max_offset=end_offset, wait=False)
+        found = partition_log.read(requested.fetch_offset, requested.max_bytes, max_offset=end_offset, wait=False)
     except (ApiError, StorageError, BlockingIOError):
         return params.min_bytes
-    return found.size if found.size or found.first_offset <= asked.fetch_offset else params.min_bytes
+    return found.size if found.size or found.first_offset <= requested.fetch_offset else params.min_bytes
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
@@ -212,9 +212,9 @@ _REFUSED_UNREAD: Final = frozenset(
 """For these errors Kafka sends an empty list of aborted transactions; for read errors it sends null."""
 
 
-def failed(asked: FetchPartition, code: ErrorCode) -> PartitionData:
+def error_partition_data(requested: FetchPartition, code: ErrorCode) -> PartitionData:
     return PartitionData(
-        partition_index=asked.partition,
+        partition_index=requested.partition,
         error_code=code,
         high_watermark=UNKNOWN,
         diverging_epoch=_NO_DIVERGENCE,
@@ -235,7 +235,7 @@ def _read(
     manager: ReplicaManager,
     replica: Replica,
     params: FetchParams,
-    asked: FetchPartition,
+    requested: FetchPartition,
     max_bytes: int,
     min_one_batch: bool,
     is_first_read: bool,
@@ -243,18 +243,18 @@ def _read(
 ) -> tuple[PartitionData, int]:
     replica.stats.total_fetch_requests += 1
     state = replica.state
-    if not state.is_leader or asked.current_leader_epoch not in (state.leader_epoch, NO_EPOCH):
-        replica.check_epoch(asked.current_leader_epoch, leader_only=params.leader_only)
+    if not state.is_leader or requested.current_leader_epoch not in (state.leader_epoch, NO_EPOCH):
+        replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)
     log = replica.log
     if params.rack and params.replica_id < 0 and params.has_client_metadata:
-        preferred = manager.preferred_read_replica(replica, params, asked.fetch_offset)
+        preferred = manager.preferred_read_replica(replica, params, requested.fetch_offset)
         if preferred is not None:
-            return _redirect_to_replica(log, asked, preferred), 0
+            return _redirect_to_replica(log, requested, preferred), 0
     # Taken before the read, so that concurrent appends do not make a follower appear to lag.
     high_watermark, log_end_offset = log.high_watermark, log.log_end_offset
     if params.replica_id >= 0:
-        replica.state.follower(params.replica_id, asked.current_leader_epoch)
-    divergence = None if asked.last_fetched_epoch < 0 else _divergence(replica, asked)
+        replica.state.follower(params.replica_id, requested.current_leader_epoch)
+    divergence = None if requested.last_fetched_epoch < 0 else _divergence(replica, requested)
     is_plain = params.replica_id < 0 and not params.is_read_committed
     end_offset = high_watermark if is_plain else _end_offset(log, params)
     aborted: list[FetchResponse.AbortedTransaction] | None = None
@@ -262,43 +262,43 @@ def _read(
     size = 0
     if divergence is not None or (params.replica_id >= 0 and manager.is_held_back(replica, params.replica_id)):
         pass
-    elif asked.fetch_offset == end_offset:
+    elif requested.fetch_offset == end_offset:
         aborted = [] if params.is_read_committed else None
-    elif max_bytes <= 0 and not min_one_batch and log.log_start_offset <= asked.fetch_offset < end_offset:
+    elif max_bytes <= 0 and not min_one_batch and log.log_start_offset <= requested.fetch_offset < end_offset:
         aborted = [] if params.is_read_committed else None  # There is data, but the response is full.
-    elif not params.is_read_committed and (recent := log.locate_recent(asked.fetch_offset, max_bytes, end_offset)):
+    elif not params.is_read_committed and (recent := log.locate_recent(requested.fetch_offset, max_bytes, end_offset)):
         file, position, size = recent
         records = records_at(log, file, position, size)
-    elif params.replica_id >= 0 and log.is_remote(asked.fetch_offset):
+    elif params.replica_id >= 0 and log.is_remote(requested.fetch_offset):
         raise ApiError(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
     else:
         found = log.read(
-            asked.fetch_offset,
+            requested.fetch_offset,
             max_bytes,
             max_offset=end_offset,
             min_one_batch=min_one_batch,
             wait=wait,
         )
         size = found.size
-        if found.first_offset > asked.fetch_offset and not size:
+        if found.first_offset > requested.fetch_offset and not size:
             records = _missing_end(log, end_offset)
             size = len(records)
             aborted = [] if params.is_read_committed else None
         elif size:
             records = _records_of(found, log)
             if params.is_read_committed:
-                aborted = _aborted(log, asked.fetch_offset, found)
+                aborted = _aborted_transactions(log, requested.fetch_offset, found)
         elif params.is_read_committed:
             aborted = []
     if divergence is None and params.replica_id >= 0:
         if is_first_read:
-            manager.follower_fetched(replica, params, asked, log_end_offset)
-        is_caught_up = asked.fetch_offset == log_end_offset and params.replica_id in replica.state.maximal_isr
-        asked.caught_up = (
-            CaughtUpFollower(asked, replica, replica.state.followers[params.replica_id]) if is_caught_up else None
+            manager.follower_fetched(replica, params, requested, log_end_offset)
+        is_caught_up = requested.fetch_offset == log_end_offset and params.replica_id in replica.state.maximal_isr
+        requested.caught_up = (
+            CaughtUpFollower(requested, replica, replica.state.followers[params.replica_id]) if is_caught_up else None
         )
     data = PartitionData(
-        partition_index=asked.partition,
+        partition_index=requested.partition,
         high_watermark=high_watermark,
         last_stable_offset=log.last_stable_offset,
         log_start_offset=log.log_start_offset,
@@ -311,10 +311,10 @@ def _read(
     return data, size
 
 
-def _redirect_to_replica(log: Log, asked: FetchPartition, broker_id: int) -> PartitionData:
+def _redirect_to_replica(log: Log, requested: FetchPartition, broker_id: int) -> PartitionData:
     """Returns a response that redirects the consumer to a preferred read replica."""
     return PartitionData(
-        partition_index=asked.partition,
+        partition_index=requested.partition,
         high_watermark=log.high_watermark,
         last_stable_offset=log.last_stable_offset,
         log_start_offset=log.log_start_offset,
@@ -361,24 +361,24 @@ def _missing_end(log: Log, end_offset: int) -> bytes:
     )
 
 
-def _divergence(replica: Replica, asked: FetchPartition) -> FetchResponse.EpochEndOffset | None:
+def _divergence(replica: Replica, requested: FetchPartition) -> FetchResponse.EpochEndOffset | None:
     """Returns where the fetcher's log diverges from this one, if that is before its fetch offset."""
-    end = replica.end_offset_for_epoch(asked.last_fetched_epoch)
+    end = replica.end_offset_for_epoch(requested.last_fetched_epoch)
     if end.offset < 0 or end.epoch < 0:
-        raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"nothing is known of epoch {asked.last_fetched_epoch}")
-    if asked.fetch_offset < replica.log.log_start_offset:
+        raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"nothing is known of epoch {requested.last_fetched_epoch}")
+    if requested.fetch_offset < replica.log.log_start_offset:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
-    if end.epoch < asked.last_fetched_epoch or end.offset < asked.fetch_offset:
+    if end.epoch < requested.last_fetched_epoch or end.offset < requested.fetch_offset:
         return FetchResponse.EpochEndOffset(epoch=end.epoch, end_offset=end.offset)
     return None
 
 
-def _aborted(log: Log, fetch_offset: int, found: LogSlice) -> list[FetchResponse.AbortedTransaction]:
+def _aborted_transactions(log: Log, fetch_offset: int, found: LogSlice) -> list[FetchResponse.AbortedTransaction]:
     return [
         FetchResponse.AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset)
         for entry in log.aborted_in(found, fetch_offset)
     ]
 
 
-def has_consistent_topic_id(replica: Replica, asked: FetchPartition) -> bool:
-    return asked.topic_id == ZERO_UUID or asked.topic_id == replica.topic_id
+def has_consistent_topic_id(replica: Replica, requested: FetchPartition) -> bool:
+    return requested.topic_id == ZERO_UUID or requested.topic_id == replica.topic_id

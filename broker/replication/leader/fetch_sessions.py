@@ -88,27 +88,27 @@ class FetchPartition:
         self.current_leader_epoch = request.current_leader_epoch
         self.last_fetched_epoch = request.last_fetched_epoch
 
-    def has_changed(self, answer: FetchResponse.PartitionData) -> bool:
-        """Whether an incremental response must carry `answer`."""
+    def has_changed(self, partition_response: FetchResponse.PartitionData) -> bool:
+        """Whether an incremental response must carry `partition_response`."""
         return (
-            bool(answer.records)
-            or self.high_watermark != answer.high_watermark
-            or self.leader_log_start_offset != answer.log_start_offset
-            or answer.error_code != 0
-            or answer.preferred_read_replica >= 0
-            or answer.diverging_epoch.epoch >= 0
+            bool(partition_response.records)
+            or self.high_watermark != partition_response.high_watermark
+            or self.leader_log_start_offset != partition_response.log_start_offset
+            or partition_response.error_code != 0
+            or partition_response.preferred_read_replica >= 0
+            or partition_response.diverging_epoch.epoch >= 0
         )
 
-    def record_sent(self, answer: FetchResponse.PartitionData) -> None:
+    def record_sent(self, partition_response: FetchResponse.PartitionData) -> None:
         """Records the values last sent to the client."""
         # A follower ignores the high watermark in an error or a divergence, so the next response repeats it.
-        is_taken = not answer.error_code and answer.diverging_epoch.epoch < 0
-        self.high_watermark = answer.high_watermark if is_taken else -1
-        self.leader_log_start_offset = answer.log_start_offset
+        is_taken = not partition_response.error_code and partition_response.diverging_epoch.epoch < 0
+        self.high_watermark = partition_response.high_watermark if is_taken else -1
+        self.leader_log_start_offset = partition_response.log_start_offset
 
 
 Partitions = dict[PartitionKey, FetchPartition]
-Answers = list[tuple[FetchPartition, FetchResponse.PartitionData]]
+PartitionResponses = list[tuple[FetchPartition, FetchResponse.PartitionData]]
 
 
 class FetchSession:
@@ -248,15 +248,15 @@ class FetchContext:
     def wait(self, fetch: DelayedFetch) -> None:
         """Adds partitions that wake from now on to the delayed fetch."""
 
-    def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
+    def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
         """Returns the error, the session id and the partitions of the response."""
-        return self.error, NO_SESSION, answers
+        return self.error, NO_SESSION, responses
 
-    def foreseen(self, answers: Answers) -> Answers:
+    def foreseen(self, responses: PartitionResponses) -> PartitionResponses:
         """Returns the partitions that `finish` would leave in the response, and changes nothing."""
-        return answers
+        return responses
 
-    def throttled(self) -> tuple[ErrorCode, int, Answers]:
+    def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
         """Like `finish`, for a throttled client that gets no records and will repeat its request."""
         return self.error, NO_SESSION, []
 
@@ -279,10 +279,10 @@ class _FullContext(FetchContext):
         self._uses_topic_ids = uses_topic_ids
         self._replica_epoch = replica_epoch
 
-    def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
+    def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
         partitions: Partitions = {}
-        for partition, answer in answers:
-            partition.record_sent(answer)
+        for partition, partition_response in responses:
+            partition.record_sent(partition_response)
             partitions[partition.key] = partition
         session_id = self._sessions.create(
             partitions,
@@ -290,7 +290,7 @@ class _FullContext(FetchContext):
             uses_topic_ids=self._uses_topic_ids,
             replica_epoch=self._replica_epoch,
         )
-        return ErrorCode.NONE, session_id, answers
+        return ErrorCode.NONE, session_id, responses
 
 
 class _IncrementalContext(FetchContext):
@@ -315,29 +315,29 @@ class _IncrementalContext(FetchContext):
     def wait(self, fetch: DelayedFetch) -> None:
         self._session.waiting = fetch
 
-    def finish(self, answers: Answers) -> tuple[ErrorCode, int, Answers]:
+    def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
         session = self._session
         if session.epoch != self._epoch:
             # The client sent the next request of this session without waiting for this response.
             return ErrorCode.INVALID_FETCH_SESSION_EPOCH, session.id, []
         session.waiting = None
         news = []
-        for pair in answers:
-            partition, answer = pair
-            if partition.has_changed(answer):
-                partition.record_sent(answer)
+        for pair in responses:
+            partition, partition_response = pair
+            if partition.has_changed(partition_response):
+                partition.record_sent(partition_response)
                 news.append(pair)
-                if answer.records:
+                if partition_response.records:
                     session.awake[partition.key] = session.awake.pop(partition.key)
             session.answered(partition)
         return ErrorCode.NONE, session.id, news
 
-    def foreseen(self, answers: Answers) -> Answers:
+    def foreseen(self, responses: PartitionResponses) -> PartitionResponses:
         if self._session.epoch != self._epoch:
             return []
-        return [pair for pair in answers if pair[0].has_changed(pair[1])]
+        return [pair for pair in responses if pair[0].has_changed(pair[1])]
 
-    def throttled(self) -> tuple[ErrorCode, int, Answers]:
+    def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
         session = self._session
         if session.epoch != self._epoch:
             return ErrorCode.INVALID_FETCH_SESSION_EPOCH, session.id, []
@@ -370,7 +370,7 @@ class FetchSessions:
         uses_topic_ids = version >= TOPIC_ID_VERSION
         session_id, epoch = request.session_id, request.session_epoch
         if epoch in (INITIAL_EPOCH, FINAL_EPOCH):
-            asked = _asked(request, name_of, uses_topic_ids=uses_topic_ids)
+            asked = _requested_partitions(request, name_of, uses_topic_ids=uses_topic_ids)
             if session_id in self._sessions:
                 self._end(self._sessions[session_id])
             if epoch == FINAL_EPOCH:
@@ -391,7 +391,7 @@ class FetchSessions:
             return FetchContext((), ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
         if session.update(request, name_of) and not session.partitions:
             self._end(session)
-            return FetchContext(_asked(request, name_of, uses_topic_ids=uses_topic_ids).values())
+            return FetchContext(_requested_partitions(request, name_of, uses_topic_ids=uses_topic_ids).values())
         self._touch(session)
         session.epoch = next_epoch(session.epoch)
         if uses_topic_ids:
@@ -500,7 +500,7 @@ def _value(session: FetchSession) -> tuple[bool, int, int]:
     return session.is_privileged, len(session.partitions), session.id
 
 
-def _asked(request: FetchRequest, name_of: NameOf, *, uses_topic_ids: bool) -> Partitions:
+def _requested_partitions(request: FetchRequest, name_of: NameOf, *, uses_topic_ids: bool) -> Partitions:
     asked: Partitions = {}
     for topic in request.topics:
         name = name_of(topic.topic_id) if uses_topic_ids else topic.topic

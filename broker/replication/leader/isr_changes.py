@@ -115,25 +115,27 @@ class IsrChanges:
         assert isinstance(response, AlterPartitionResponse)
         refusal = None
         for topic in response.topics:
-            for answer in topic.partitions:
-                key = (topic.topic_id, answer.partition_index)
+            for partition_response in topic.partitions:
+                key = (topic.topic_id, partition_response.partition_index)
                 proposal = batch.pop(key, None)
                 if proposal is None or self._pending.get(key) is not proposal:
                     continue
-                if self._handle_response(proposal, answer):
+                if self._handle_response(proposal, partition_response):
                     del self._pending[key]
                 else:
-                    refusal = error_code(answer.error_code).name
+                    refusal = error_code(partition_response.error_code).name
         return "no response for some partitions" if any(key in self._pending for key in batch) else refusal
 
-    def _handle_response(self, proposal: _Proposal, answer: AlterPartitionResponse.PartitionData) -> bool:
+    def _handle_response(self, proposal: _Proposal, partition_response: AlterPartitionResponse.PartitionData) -> bool:
         """Applies the controller's response to one proposal. Returns False if the proposal must be resent."""
-        replica, code = proposal.replica, answer.error_code
+        replica, code = proposal.replica, partition_response.error_code
         if not proposal.stands or code in OVERTAKEN:
             return True
         if code == ErrorCode.NONE:
-            if replica.isr_committed(tuple(answer.isr), answer.partition_epoch):
-                logger.info("%s: the ISR is now %s", replica.topic_partition, ", ".join(map(str, answer.isr)))
+            if replica.isr_committed(tuple(partition_response.isr), partition_response.partition_epoch):
+                logger.info(
+                    "%s: the ISR is now %s", replica.topic_partition, ", ".join(map(str, partition_response.isr))
+                )
             replica.advance_high_watermark()
             return True
         if code not in TAKEN_BACK:

@@ -98,7 +98,7 @@ class RejectedBatches:
         self._forget_old()
         if not _is_idempotent(batch) or batch.producer_id in replica.log.producer_state.producers:
             return
-        refusal = self._awaited(replica, batch)
+        refusal = self._pending_rejection(replica, batch)
         if refusal is not None and _is_behind(batch.base_sequence, refusal.first):
             message = f"producer {batch.producer_id} has to send sequence {refusal.first} first"
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
@@ -114,7 +114,7 @@ class RejectedBatches:
             self.remember(replica, batch, code)
             return code
         self._forget_old()
-        refusal = self._awaited(replica, batch)
+        refusal = self._pending_rejection(replica, batch)
         if refusal is None:
             return code
         refusal.came(batch.base_sequence)
@@ -123,7 +123,7 @@ class RejectedBatches:
     def remember(self, replica: Replica, batch: RecordBatch, code: ErrorCode) -> None:
         if code in PASSING and _is_idempotent(batch):
             key = _key(replica.topic_partition.topic, replica.topic_partition.partition, batch)
-            if self._awaited(replica, batch) is None:
+            if self._pending_rejection(replica, batch) is None:
                 self.refusals.pop(key, None)
             self._add(key, batch.base_sequence, code)
 
@@ -146,7 +146,7 @@ class RejectedBatches:
         if len(self.refusals) > REFUSALS_MAX:
             del self.refusals[next(iter(self.refusals))]
 
-    def _awaited(self, replica: Replica, batch: RecordBatch) -> _Rejection | None:
+    def _pending_rejection(self, replica: Replica, batch: RecordBatch) -> _Rejection | None:
         """Returns the rejection for the batch's producer, if the log still waits for those sequences."""
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)

@@ -117,7 +117,7 @@ def _oldest(metric: Metric, bean: _Bean) -> Iterator[Alias]:
         yield Alias(f"{bean.group}_{bean.name}".lower(), metric.type)
 
 
-def _cased(metric: Metric, bean: _Bean) -> Iterator[Alias]:
+def _case_variants(metric: Metric, bean: _Bean) -> Iterator[Alias]:
     if bean.is_sensor:
         return
     name = bean.whole_name
@@ -135,7 +135,7 @@ def _cased(metric: Metric, bean: _Bean) -> Iterator[Alias]:
 _Rules = Callable[[Metric, _Bean], Iterator[Alias]]
 _RULES: Final[Mapping[str, Sequence[_Rules]]] = {
     USUAL: (_usual,),
-    ALL: (_usual, _reporter, _bitnami, _oldest, _cased),
+    ALL: (_usual, _reporter, _bitnami, _oldest, _case_variants),
 }
 
 

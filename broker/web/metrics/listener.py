@@ -121,7 +121,7 @@ class MetricsListener:
             if METRICS_PORT in self._config.original and self._config.sources.get(METRICS_PORT) != BUILT_IN:
                 raise StartupError(f"{METRICS_PORT}: {error.strerror}") from error
             logger.warning(
-                "metrics and health checks are not served: %s; set %s to another port", error.strerror, METRICS_PORT
+                "metrics and health checks are unavailable: %s; set %s to another port", error.strerror, METRICS_PORT
             )
             return
         logger.info("metrics are served on http://%s:%d/metrics", host, self.port)
@@ -150,12 +150,12 @@ class MetricsListener:
     # The pages.
 
     async def _metrics(self) -> HttpResponse:
-        return await self._shared(self._metrics_page, "text/plain; version=0.0.4; charset=utf-8")
+        return await self._serve_shared(self._metrics_page, "text/plain; version=0.0.4; charset=utf-8")
 
     async def _diagnosis(self) -> HttpResponse:
-        return await self._shared(self._diagnosis_page, "application/json")
+        return await self._serve_shared(self._diagnosis_page, "application/json")
 
-    async def _shared(self, page: SharedPage, content_type: str) -> HttpResponse:
+    async def _serve_shared(self, page: SharedPage, content_type: str) -> HttpResponse:
         if not self._node.is_wired:
             return HttpResponse(503, f"{_NOT_YET}\n".encode())
         if page.waiting >= WAITING_MAX or self.http.unsent_bytes > UNSENT_BYTES_MAX:

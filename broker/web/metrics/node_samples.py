@@ -254,7 +254,7 @@ async def pushed_blocks(metrics: PushedMetrics, slices: Slices) -> list[bytes]:
 def quorum_samples(node: Node, samples: Samples, earlier: ScrapeHistory, now_ms: int) -> None:
     """Metrics of the metadata quorum and the controller, as seen by this node."""
     raft = node.quorum.raft
-    leader_id = raft.answering_leader_id
+    leader_id = raft.responsive_leader_id
     high_watermark = raft.high_watermark
     prefix = "kafka_server_raftmetrics_"
     samples.add(f"{prefix}current_state", 1, raft.state_name)

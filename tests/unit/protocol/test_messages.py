@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from protocol.apis import APIS, request_class, response_class
 from protocol.errors import DecodeError
 from protocol.messages.fetch import FetchRequest
@@ -38,7 +38,7 @@ def assert_round_trip(cls: type[Message], version: int, seed: int) -> None:
     parts: list[Buffer] = []
     pauses = sum(1 for _ in encode_in_steps(message, version, parts))
     assert b"".join(parts) == data and pauses > 0
-    assert same(done(decode_in_steps(cls, version, data)), message)
+    assert same(run_to_completion(decode_in_steps(cls, version, data)), message)
 
 
 def test_every_version_comes_back() -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from protocol.errors import StorageError
 from protocol.ids import TopicPartition, Uuid
 from storage import checkpoints
@@ -183,7 +183,7 @@ class TestLogs:
         assert made.all_logs() == []
         assert made.stray_directories == [f"{A}/{stray}"]
         assert "no-number-x is not a log" in caplog.text
-        assert done(made.take_deletions(NOW)) == []
+        assert run_to_completion(made.take_deletions(NOW)) == []
         assert {*others, stray} <= {*files.list_dir(A)}
 
     def test_two_logs_of_one_partition(self) -> None:
@@ -270,8 +270,8 @@ class TestDeletion:
         assert made.delete(T0, NOW) is made.online[0]
         assert made.log(T0) is None
         (left,) = (name for name in files.list_dir(A) if name.endswith("-delete"))
-        assert done(made.take_deletions(NOW + 49)) == []
-        for removal in done(made.take_deletions(NOW + 50)):
+        assert run_to_completion(made.take_deletions(NOW + 49)) == []
+        for removal in run_to_completion(made.take_deletions(NOW + 50)):
             removal()
         assert left not in files.list_dir(A)
 
@@ -283,7 +283,7 @@ class TestDeletion:
         files.kill()
         again = directories(files)
         assert again.all_logs() == []
-        for removal in done(again.take_deletions(NOW)):
+        for removal in run_to_completion(again.take_deletions(NOW)):
             removal()
         assert not [name for name in files.list_dir(A) if name.startswith("topic")]
 
@@ -333,7 +333,7 @@ class TestDeletion:
         append(create(made))
         made.mark_stray(T0, NOW)
         assert made.all_logs() == []
-        assert done(made.take_deletions(FAR)) == []
+        assert run_to_completion(made.take_deletions(FAR)) == []
         (path,) = made.stray_directories
         assert path.endswith("-stray") and files.is_dir(path)
 
@@ -359,7 +359,7 @@ class TestDeletion:
         log.advance_log_start_offset(30)
         log.delete_old_segments(NOW)
         assert [name for name in files.list_dir(log.directory) if name.endswith(".deleted")]
-        for removal in done(made.take_deletions(NOW + 50)):
+        for removal in run_to_completion(made.take_deletions(NOW + 50)):
             removal()
         assert not [name for name in files.list_dir(log.directory) if name.endswith(".deleted")]
 
@@ -404,7 +404,7 @@ class TestFutureLogs:
         made.rename_for_future(T0)()
         made.replace_with_future(T0, NOW)
         assert [name for name in files.list_dir(future.directory) if name.endswith(".deleted")]
-        for removal in done(made.take_deletions(NOW + 50)):
+        for removal in run_to_completion(made.take_deletions(NOW + 50)):
             removal()
         assert not [name for name in files.list_dir(future.directory) if name.endswith(".deleted")]
 

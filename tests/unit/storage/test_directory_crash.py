@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from protocol.ids import TopicPartition, Uuid
 from storage.directory import LogDirectories
 from storage.log import Log
@@ -59,7 +59,7 @@ class Life:
         self.deleted.add((T0, OLD))
         assert made.delete(T0, NOW) is not None
         self.write(made.create(T0, NEW, CONFIG, NOW), 2)
-        for removal in done(made.take_deletions(NOW)):
+        for removal in run_to_completion(made.take_deletions(NOW)):
             removal()
         log = made.logs[T1]
         log.update_high_watermark(log.log_end_offset)
@@ -114,7 +114,7 @@ def check(life: Life) -> None:
     made = life.open()
     for log in [log for log in made.all_logs() if log.topic_id is None and log.log_end_offset > 0]:
         assert made.mark_stray(log.topic_partition, NOW) is not None
-    for removal in done(made.take_deletions(NOW)):
+    for removal in run_to_completion(made.take_deletions(NOW)):
         removal()
     made.close(NOW)
     assert life.open().online[0].had_clean_shutdown

@@ -321,7 +321,7 @@ def test_a_file_system_that_cannot_read_without_waiting(tmp_path: Path, monkeypa
     data = os.urandom(3_000_000)
     file.pwritev([data[:5000]], 0)
     if file.pread_nowait(5000, 0) is None:
-        pytest.skip("the compiled helper is missing")
+        pytest.skip("the C extension is missing")
     file.pwritev([data[5000:]], 5000)
     for size, offset in ((10, 0), (5000, 4000), (len(data), 0), (2_000_000, 999_999), (100, len(data) - 10)):
         assert file.pread_nowait(size, offset) == data[offset : offset + size]
@@ -342,7 +342,7 @@ def test_a_file_system_that_cannot_read_without_waiting(tmp_path: Path, monkeypa
 def test_a_python_that_cannot_read_without_waiting(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, platform: str, read: bytes | None
 ) -> None:
-    """As those of conda-forge: without the compiled helper, threads read everything. On macOS the loop waits."""
+    """As those of conda-forge: without the C extension, threads read everything. On macOS the loop waits."""
     monkeypatch.setattr("storage.files.sys.platform", platform)
     monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
     monkeypatch.setattr("storage.files.read_cached", read_cached_pure)

@@ -1,4 +1,4 @@
-"""The compiled helper is built where that can be, and its absence is no failure."""
+"""The C extension is built where that can be, and its absence is no failure."""
 
 from __future__ import annotations
 

@@ -7,7 +7,6 @@ record of its own.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.membership import Membership
@@ -17,14 +16,13 @@ from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import ShardTimers
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
+from protocol.coordinator.serde import record_types_of
 from protocol.errors import ErrorCode
 from protocol.schema import Message
 
-GROUP_METADATA_RECORD: Final = 2
-
 
 class ClassicGroups:
-    record_types = decoded_record_types = frozenset({GROUP_METADATA_RECORD})
+    record_types = decoded_record_types = record_types_of(GroupMetadataKey)
 
     def __init__(
         self,
@@ -51,7 +49,7 @@ class ClassicGroups:
             return
         assert isinstance(value, GroupMetadataValue)
         was_consumer_group = self._is_loaded and key.group not in self.groups
-        self._replayed(key.group).stored = value
+        self._group_for_replay(key.group).stored = value
         if was_consumer_group and value.members:
             group = ClassicGroup.from_stored(key.group, value)
             group.member_epochs = self.member_epochs.pop(key.group, {})
@@ -59,9 +57,9 @@ class ClassicGroups:
 
     def replay_simple(self, group_id: str) -> None:
         """Learns that the group has an offset, and so exists."""
-        self._replayed(group_id)
+        self._group_for_replay(group_id)
 
-    def _replayed(self, group_id: str) -> ClassicGroup:
+    def _group_for_replay(self, group_id: str) -> ClassicGroup:
         group = self.groups.get(group_id)
         if group is None:
             group = self.groups[group_id] = ClassicGroup(group_id, 0)

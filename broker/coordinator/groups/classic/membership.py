@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
@@ -40,21 +41,15 @@ MEMBER_ID_REQUIRED_VERSION: Final = 4
 SKIP_ASSIGNMENT_VERSION: Final = 9
 
 
+@dataclass(eq=False, repr=False)
 class Membership:
-    def __init__(
-        self,
-        groups: dict[str, ClassicGroup],
-        all_groups: Groups,
-        rebalances: ClassicRebalancer,
-        settings: GroupSettings,
-        new_id: Callable[[], str],
-    ) -> None:
-        """`all_groups` has those of other kinds as well; `new_id` makes the random part of member ids."""
-        self._groups = groups
-        self._all_groups = all_groups
-        self._rebalances = rebalances
-        self._settings = settings
-        self._new_id = new_id
+    _groups: dict[str, ClassicGroup]
+    _all_groups: Groups
+    """Includes the groups of other types."""
+    _rebalances: ClassicRebalancer
+    _settings: GroupSettings
+    _new_id: Callable[[], str]
+    """Makes the random part of member ids."""
 
     # ---- JoinGroup
 

@@ -13,6 +13,7 @@ GroupMetadataManager; KIP-62, KIP-134, KIP-345, KIP-394.
 from __future__ import annotations
 
 import logging
+from dataclasses import dataclass
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
@@ -32,14 +33,12 @@ REASON_MAX: Final = 500
 """The maximum stored length of a rebalance reason, part of which comes from clients."""
 
 
+@dataclass(eq=False, repr=False)
 class ClassicRebalancer:
-    def __init__(
-        self, groups: dict[str, ClassicGroup], settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
-    ) -> None:
-        self._groups = groups
-        self._settings = settings
-        self._timers = timers
-        self._counters = counters
+    _groups: dict[str, ClassicGroup]
+    _settings: GroupSettings
+    _timers: ShardTimers
+    _counters: GroupCounters
 
     # ---- sessions
 

@@ -7,7 +7,7 @@ from typing import Final
 from broker.coordinator.groups.errors import operation_error
 from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shards import GroupShards
-from broker.coordinator.runtime.results import Answer, answer_of
+from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
 from broker.environment.deferred import Deferred
 from protocol.errors import ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -22,21 +22,21 @@ class ClassicRequests:
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
 
-    def join(self, client: ClientInfo, request: JoinGroupRequest) -> Answer[JoinGroupResponse]:
+    def join(self, client: ClientInfo, request: JoinGroupRequest) -> ResultOrFuture[JoinGroupResponse]:
         settings = self._shards.settings
         refusal = self._shards.refusal(request.group_id)
         if not refusal and not (
             settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms
         ):
             refusal = ErrorCode.INVALID_SESSION_TIMEOUT
-        answer = Deferred[JoinGroupResponse]()
+        deferred = Deferred[JoinGroupResponse]()
 
         def reply(response: JoinGroupResponse) -> None:
             if client.api_version < NULLABLE_PROTOCOL_NAME_VERSION:
                 response.protocol_name = response.protocol_name or ""
             else:
                 response.protocol_name = response.protocol_name or None
-            answer.give(response)
+            deferred.give(response)
 
         if refusal:
             reply(JoinGroupResponse(error_code=refusal, member_id=request.member_id))
@@ -47,22 +47,22 @@ class ClassicRequests:
                 lambda shard, now_ms: shard.classic_requests(request.group_id).join(client, request, reply, now_ms),
                 lambda error, _: reply(JoinGroupResponse(error_code=operation_error(error))) if error else None,
             )
-        return answer_of(answer)
+        return result_or_future(deferred)
 
-    def sync(self, request: SyncGroupRequest) -> Answer[SyncGroupResponse]:
+    def sync(self, request: SyncGroupRequest) -> ResultOrFuture[SyncGroupResponse]:
         refusal = self._shards.refusal(request.group_id)
         if refusal:
             return SyncGroupResponse(error_code=refusal)
-        answer = Deferred[SyncGroupResponse]()
+        deferred = Deferred[SyncGroupResponse]()
         self._shards.runtime.perform(
             self._shards.partition_for(request.group_id),
             "sync-group",
-            lambda shard, now_ms: shard.classic_requests(request.group_id).sync(request, answer.give, now_ms),
-            lambda error, _: answer.give(SyncGroupResponse(error_code=operation_error(error))) if error else None,
+            lambda shard, now_ms: shard.classic_requests(request.group_id).sync(request, deferred.give, now_ms),
+            lambda error, _: deferred.give(SyncGroupResponse(error_code=operation_error(error))) if error else None,
         )
-        return answer_of(answer)
+        return result_or_future(deferred)
 
-    def heartbeat(self, request: HeartbeatRequest) -> Answer[HeartbeatResponse]:
+    def heartbeat(self, request: HeartbeatRequest) -> ResultOrFuture[HeartbeatResponse]:
         def failed(error: ErrorCode) -> HeartbeatResponse:
             # While the group is being loaded, its members count as alive.
             is_loading = error == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
@@ -78,7 +78,7 @@ class ClassicRequests:
             failed,
         )
 
-    def leave(self, request: LeaveGroupRequest) -> Answer[LeaveGroupResponse]:
+    def leave(self, request: LeaveGroupRequest) -> ResultOrFuture[LeaveGroupResponse]:
         """Request and response have the form of version 3 and later, with a list of members."""
         refusal = self._shards.refusal(request.group_id)
         if refusal:

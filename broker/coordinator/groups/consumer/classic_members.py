@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -37,22 +38,14 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 logger = logging.getLogger(__name__)
 
 
+@dataclass(eq=False, repr=False)
 class ClassicMembers:
-    def __init__(
-        self,
-        groups: Mapping[str, ConsumerGroup],
-        topics: TopicMetadataCache,
-        rebalances: ConsumerRebalancer,
-        sessions: ConsumerSessions,
-        settings: GroupSettings,
-        new_id: Callable[[], str],
-    ) -> None:
-        self._groups = groups
-        self._topics = topics
-        self._rebalances = rebalances
-        self._sessions = sessions
-        self._settings = settings
-        self._new_id = new_id
+    _groups: Mapping[str, ConsumerGroup]
+    _topics: TopicMetadataCache
+    _rebalances: ConsumerRebalancer
+    _sessions: ConsumerSessions
+    _settings: GroupSettings
+    _new_id: Callable[[], str]
 
     # ---- JoinGroup
 

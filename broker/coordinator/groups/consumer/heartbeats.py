@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -33,29 +34,18 @@ from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatReq
 logger = logging.getLogger(__name__)
 
 
+@dataclass(eq=False, repr=False)
 class ConsumerHeartbeats:
-    def __init__(
-        self,
-        groups: dict[str, ConsumerGroup],
-        all_groups: Groups,
-        new_group: Callable[[str], ConsumerGroup],
-        topics: TopicMetadataCache,
-        rebalances: ConsumerRebalancer,
-        sessions: ConsumerSessions,
-        patterns: PatternSearches,
-        settings: GroupSettings,
-        new_id: Callable[[], str],
-    ) -> None:
-        """`all_groups` has those of other kinds as well."""
-        self._groups = groups
-        self._all_groups = all_groups
-        self._new_group = new_group
-        self._topics = topics
-        self._rebalances = rebalances
-        self._sessions = sessions
-        self._patterns = patterns
-        self._settings = settings
-        self._new_id = new_id
+    _groups: dict[str, ConsumerGroup]
+    _all_groups: Groups
+    """Includes the groups of other types."""
+    _new_group: Callable[[str], ConsumerGroup]
+    _topics: TopicMetadataCache
+    _rebalances: ConsumerRebalancer
+    _sessions: ConsumerSessions
+    _patterns: PatternSearches
+    _settings: GroupSettings
+    _new_id: Callable[[], str]
 
     def heartbeat(
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden, now_ms: int

@@ -30,10 +30,18 @@ from protocol.coordinator.group import (
     ConsumerGroupTargetAssignmentMetadataKey,
     ConsumerGroupTargetAssignmentMetadataValue,
 )
-from protocol.coordinator.serde import CoordinatorRecord
+from protocol.coordinator.serde import CoordinatorRecord, record_types_of
 from protocol.schema import Message
 
-RECORD_TYPES: Final = frozenset({3, 4, 5, 6, 7, 8, 16})
+RECORD_TYPES: Final = record_types_of(
+    ConsumerGroupMetadataKey,
+    ConsumerGroupPartitionMetadataKey,
+    ConsumerGroupMemberMetadataKey,
+    ConsumerGroupTargetAssignmentMetadataKey,
+    ConsumerGroupTargetAssignmentMemberKey,
+    ConsumerGroupCurrentMemberAssignmentKey,
+    ConsumerGroupRegularExpressionKey,
+)
 
 
 def _record(key: Message, value: Message | None = None) -> CoordinatorRecord:
@@ -171,12 +179,12 @@ def with_assignment(member: ConsumerMember, value: ConsumerGroupCurrentMemberAss
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,
         state=MemberState(value.state),
-        assigned=_owned(value.assigned_partitions, value.member_epoch),
-        revoking=_owned(value.partitions_pending_revocation, value.member_epoch),
+        assigned=_owned_partitions(value.assigned_partitions, value.member_epoch),
+        revoking=_owned_partitions(value.partitions_pending_revocation, value.member_epoch),
     )
 
 
-def _owned(listed: Iterable[Any], member_epoch: int) -> OwnedPartitions:
+def _owned_partitions(listed: Iterable[Any], member_epoch: int) -> OwnedPartitions:
     """Before Apache Kafka 4.3 partitions were recorded without the epochs in which they were assigned."""
     owned = {}
     for each in listed:

@@ -10,7 +10,7 @@ from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeResponse
@@ -28,7 +28,7 @@ class ConsumerRequests:
 
     def heartbeat(
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
-    ) -> Answer[ConsumerGroupHeartbeatResponse]:
+    ) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
         """`hidden` returns the given topics that the sender is not authorized to see."""
         if not self._shards.is_active:
             return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -54,7 +54,7 @@ class ConsumerRequests:
                 f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(served)}.",
             )
 
-    def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
+    def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
             group_ids,
             "consumer-group-describe",

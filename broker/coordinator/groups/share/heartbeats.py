@@ -51,7 +51,7 @@ def heartbeat(
         response = ShareGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVING_EPOCH)
         return groups.sessions.remove(group, [member], HeartbeatResult(response), now_ms)
     # A member of a deleted group gets UNKNOWN_MEMBER_ID and joins again. Kafka's GROUP_ID_NOT_FOUND would end it.
-    return _Heartbeat(groups, groups.group(request.group_id, may_create=True), now_ms).answer(client, request)
+    return _Heartbeat(groups, groups.group(request.group_id, may_create=True), now_ms).respond(client, request)
 
 
 class _Heartbeat:
@@ -62,7 +62,7 @@ class _Heartbeat:
         self._timings = groups.settings.share_timings(group.group_id)
         self._new: list[CoordinatorRecord] = []
 
-    def answer(self, client: ClientInfo, request: ShareGroupHeartbeatRequest) -> CoordinatorResult[HeartbeatResult]:
+    def respond(self, client: ClientInfo, request: ShareGroupHeartbeatRequest) -> CoordinatorResult[HeartbeatResult]:
         group, names = self._group, request.subscribed_topic_names
         before = self._sender(request)
         member = replace(

@@ -12,7 +12,7 @@ from broker.coordinator.groups.modern.records import GroupRecords
 from broker.coordinator.groups.share.share_group import ShareMember
 from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from broker.metadata.image import TopicsImage
-from protocol.coordinator.serde import CoordinatorRecord
+from protocol.coordinator.serde import CoordinatorRecord, record_types_of
 from protocol.coordinator.share_group import (
     ShareGroupCurrentMemberAssignmentKey,
     ShareGroupCurrentMemberAssignmentValue,
@@ -28,7 +28,14 @@ from protocol.coordinator.share_group import (
     ShareGroupTargetAssignmentMetadataValue,
 )
 
-RECORD_TYPES: Final = frozenset(range(10, 16))
+RECORD_TYPES: Final = record_types_of(
+    ShareGroupMemberMetadataKey,
+    ShareGroupMetadataKey,
+    ShareGroupTargetAssignmentMetadataKey,
+    ShareGroupTargetAssignmentMemberKey,
+    ShareGroupCurrentMemberAssignmentKey,
+    ShareGroupStatePartitionMetadataKey,
+)
 
 
 # ---- the group

@@ -21,7 +21,7 @@ from broker.coordinator.groups.share import state_changes
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
 from broker.coordinator.groups.share.share_groups import DescribedGroup
 from broker.coordinator.groups.share.state_changes import Calls
-from broker.coordinator.runtime.results import Answer, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import Read, ReadSummary, SharePartitionKey, StateResult
 from broker.environment.time_slicing import portions
@@ -50,7 +50,9 @@ class ShareRequests:
 
     # ---- members
 
-    def heartbeat(self, client: ClientInfo, request: ShareGroupHeartbeatRequest) -> Answer[ShareGroupHeartbeatResponse]:
+    def heartbeat(
+        self, client: ClientInfo, request: ShareGroupHeartbeatRequest
+    ) -> ResultOrFuture[ShareGroupHeartbeatResponse]:
         group_id = request.group_id
         if not self._shards.is_active:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -69,7 +71,7 @@ class ShareRequests:
         result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _error_response)
         return map_result(result, respond)
 
-    def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
+    def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
             group_ids,
             "share-group-describe",
@@ -182,8 +184,10 @@ class ShareRequests:
                 return CoordinatorResult(error, saw=(group_id,))
             return CoordinatorResult(outcome.reply, outcome.records, saw=(group_id,))
 
-        answer: Answer[T | ApiError] = self._shards.perform(group_id, "share-group-state", operation, ApiError)
-        reply: T | ApiError = await answer if isinstance(answer, asyncio.Future) else answer
+        performed: ResultOrFuture[T | ApiError] = self._shards.perform(
+            group_id, "share-group-state", operation, ApiError
+        )
+        reply: T | ApiError = await performed if isinstance(performed, asyncio.Future) else performed
         if isinstance(reply, ApiError):
             raise reply
         return reply

@@ -41,7 +41,7 @@ def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[
     for key in keys_of(group_id, missing):
         # A partition that was added to a known topic is read from its beginning, so that no record is skipped.
         calls[key] = Initialize(group.epoch, 0 if key.topic_id in initialized else NO_START_OFFSET)
-    return _recorded(groups, group, group.tracked.before_initializing(missing), calls)
+    return _record_state(groups, group, group.tracked.before_initializing(missing), calls)
 
 
 def begin_altering(
@@ -50,7 +50,7 @@ def begin_altering(
     group = groups.group(group_id, may_create=True)
     group.check_empty()
     calls = {key: Initialize(group.epoch, offset) for key, offset in offsets.items()}
-    return _recorded(groups, group, group.tracked.before_initializing(partitions_in(offsets)), calls)
+    return _record_state(groups, group, group.tracked.before_initializing(partitions_in(offsets)), calls)
 
 
 def end_initializing(
@@ -58,7 +58,7 @@ def end_initializing(
 ) -> CoordinatorResult[None]:
     group = groups.group(group_id)
     group.is_verified |= is_verified
-    return _recorded(groups, group, group.tracked.after_initializing(partitions_in(done)), None)
+    return _record_state(groups, group, group.tracked.after_initializing(partitions_in(done)), None)
 
 
 def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> CoordinatorResult[Calls]:
@@ -68,12 +68,12 @@ def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uui
     tracked = group.tracked.only(by_id)
     deleted = tracked.topic_ids if topic_ids is None else tracked.topic_ids.intersection(topic_ids)
     keys = keys_of(group_id, {topic_id: frozenset(by_id[topic_id].partitions) for topic_id in deleted})
-    return _recorded(groups, group, tracked.before_deleting(deleted), dict.fromkeys(keys, Delete()))
+    return _record_state(groups, group, tracked.before_deleting(deleted), dict.fromkeys(keys, Delete()))
 
 
 def end_deleting(groups: ShareGroups, group_id: str, done: Iterable[Uuid]) -> CoordinatorResult[None]:
     group = groups.group(group_id)
-    return _recorded(groups, group, group.tracked.after_deleting(done), None)
+    return _record_state(groups, group, group.tracked.after_deleting(done), None)
 
 
 def keys_of(group_id: str, partitions: Partitions) -> list[SharePartitionKey]:
@@ -88,7 +88,7 @@ def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
     return union({key.topic_id: frozenset((key.partition,))} for key in keys)
 
 
-def _recorded(
+def _record_state(
     groups: ShareGroups, group: ShareGroup, tracked: StatePartitionMetadata, reply: T
 ) -> CoordinatorResult[T]:
     new = (

@@ -23,12 +23,14 @@ def describe_group(group: StreamsGroup) -> DescribedGroup:
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         assignor_name=sticky.NAME,
-        topology=None if group.topology is None else _topology(group.topology, _decided(group, group.topology)),
+        topology=None
+        if group.topology is None
+        else _topology(group.topology, _internal_partition_counts(group, group.topology)),
         members=[_member(group, member) for member in group.members.values()],
     )
 
 
-def _decided(group: StreamsGroup, topology: Topology) -> Mapping[str, int]:
+def _internal_partition_counts(group: StreamsGroup, topology: Topology) -> Mapping[str, int]:
     """Returns the numbers of partitions of the internal topics, once all of them exist."""
     try:
         _, layout = group.layout(topology)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -68,25 +69,16 @@ class _MemberUpdate(NamedTuple):
     after: StreamsMember
 
 
+@dataclass(eq=False, repr=False)
 class StreamsHeartbeats:
-    def __init__(
-        self,
-        groups: Mapping[str, StreamsGroup],
-        all_groups: Groups,
-        new_group: Callable[[str], StreamsGroup],
-        topics: TopicMetadataCache,
-        rebalances: StreamsRebalancer,
-        sessions: StreamsSessions,
-        settings: GroupSettings,
-    ) -> None:
-        """`all_groups` has those of other kinds as well."""
-        self._groups = groups
-        self._all_groups = all_groups
-        self._new_group = new_group
-        self._topics = topics
-        self._rebalances = rebalances
-        self._sessions = sessions
-        self._settings = settings
+    _groups: Mapping[str, StreamsGroup]
+    _all_groups: Groups
+    """Includes the groups of other types."""
+    _new_group: Callable[[str], StreamsGroup]
+    _topics: TopicMetadataCache
+    _rebalances: StreamsRebalancer
+    _sessions: StreamsSessions
+    _settings: GroupSettings
 
     def heartbeat(self, client: ClientInfo, request: Request, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
         new: list[CoordinatorRecord] = []

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -49,14 +50,12 @@ class RebalanceContext(NamedTuple):
     now_ms: int
 
 
+@dataclass(eq=False, repr=False)
 class StreamsRebalancer:
-    def __init__(
-        self, groups: Mapping[str, StreamsGroup], settings: GroupSettings, timers: ShardTimers, counters: GroupCounters
-    ) -> None:
-        self._groups = groups
-        self._settings = settings
-        self._timers = timers
-        self._counters = counters
+    _groups: Mapping[str, StreamsGroup]
+    _settings: GroupSettings
+    _timers: ShardTimers
+    _counters: GroupCounters
 
     def context(self, group: StreamsGroup, topology: Topology, now_ms: int) -> RebalanceContext:
         return RebalanceContext(

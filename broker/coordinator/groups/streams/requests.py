@@ -10,7 +10,7 @@ from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.groups.streams.description import DescribedGroup
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.reports import check_request
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import CoordinatorResult
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
@@ -20,7 +20,7 @@ class StreamsRequests:
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
 
-    def heartbeat(self, client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> Answer[HeartbeatResult]:
+    def heartbeat(self, client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> ResultOrFuture[HeartbeatResult]:
         if not self._shards.is_active:
             return _error_response(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
         try:
@@ -33,7 +33,7 @@ class StreamsRequests:
 
         return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _error_response)
 
-    def describe(self, group_ids: Sequence[str]) -> Answer[list[DescribedGroup]]:
+    def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
             group_ids,
             "streams-group-describe",

@@ -73,7 +73,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
 
     def _follow(self, member_id: str, before: StreamsMember | None, after: StreamsMember | None) -> None:
         self._note_instance_id(before, after)
-        had, has = _held(before), _held(after)
+        had, has = _held_tasks(before), _held_tasks(after)
         for task in has - had:
             self.holders.setdefault(task, set()).add(member_id)
         for task in had - has:
@@ -155,7 +155,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         return since is not None and epoch >= since
 
 
-def _held(member: StreamsMember | None) -> frozenset[Task]:
+def _held_tasks(member: StreamsMember | None) -> frozenset[Task]:
     return frozenset() if member is None else member.assigned.in_any_role | member.revoking.in_any_role
 
 

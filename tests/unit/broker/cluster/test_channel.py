@@ -18,7 +18,7 @@ from broker.cluster.envelope import read_response, unwrap, wrap
 from broker.controller.broker_monitor import BrokerMonitor
 from broker.controller.requests import ControllerRequests
 from broker.environment.environment import SystemClock, SystemRandom, ThreadExecutor
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.network.server.listeners import Server, ServerLimits
 from broker.network.sockets import bind
@@ -226,13 +226,13 @@ async def test_an_envelope_is_answered_as_its_request_would_be(bench: Bench) -> 
     bench.controllers[0].node.quorum.elect()
     response = await envelope_of(bench, wrap(creation("t"), 5, ORIGIN))
     assert response.response_data is not None and response.response_data[:4] == (77).to_bytes(4, "big")
-    assert code_of(done(read_response(response, creation("t"), 5))) == ErrorCode.INVALID_REPLICATION_FACTOR
+    assert code_of(run_to_completion(read_response(response, creation("t"), 5))) == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
 def test_who_asked_comes_through() -> None:
     origin = Origin(5, None, "User:with:colons", "::1", "PLAINTEXT")
     request = CreateTopicsRequest(timeout_ms=7)
-    forwarded = done(unwrap(wrap(request, 7, origin), "CONTROLLER"))
+    forwarded = run_to_completion(unwrap(wrap(request, 7, origin), "CONTROLLER"))
     assert forwarded == (request, 7, origin._replace(listener_name="CONTROLLER", api_key=19))
 
 

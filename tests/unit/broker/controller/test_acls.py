@@ -9,7 +9,7 @@ import pytest
 from broker.controller.acls import WIDE_MAX, create_acls, delete_acls
 from broker.controller.requests import ControllerRequests
 from broker.controller.view import MAX_RECORDS_PER_USER_OPERATION, ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.security.acl_filter import FEW
 from broker.security.origin import Origin
 from protocol.acls import ANY, Operation, PatternType, Permission, ResourceType
@@ -50,7 +50,7 @@ def a_filter(**other: Any) -> DeleteAclsRequest.DeleteAclsFilter:
 
 def with_acls(*creations: Creation) -> ControllerView:
     view = view_of()
-    outcome = done(create_acls(view, CreateAclsRequest(creations=list(creations)), SeededRandom()))
+    outcome = run_to_completion(create_acls(view, CreateAclsRequest(creations=list(creations)), SeededRandom()))
     assert not any(result.error_code for result in outcome.response.results)
     return view._replace(image=replayed(view.image, outcome.records))
 
@@ -70,10 +70,10 @@ def with_acls(*creations: Creation) -> ControllerView:
 )
 def test_hosts_are_refused_as_by_kafka(host: str, code: int) -> None:
     request = CreateAclsRequest(creations=[creation(host=host)])
-    assert [each.error_code for each in done(create_acls(view_of(), request, SeededRandom())).response.results] == [
-        code
-    ]
-    older = done(create_acls(view_of(level_record(METADATA_VERSION, 31)), request, SeededRandom()))
+    assert [
+        each.error_code for each in run_to_completion(create_acls(view_of(), request, SeededRandom())).response.results
+    ] == [code]
+    older = run_to_completion(create_acls(view_of(level_record(METADATA_VERSION, 31)), request, SeededRandom()))
     expected = ErrorCode.UNSUPPORTED_VERSION if "/" in host else 0
     assert [each.error_code for each in older.response.results] == [expected]
 
@@ -85,7 +85,7 @@ def names(view: ControllerView) -> list[str]:
 def test_what_is_there_is_not_written_again() -> None:
     view = with_acls(creation())
     request = CreateAclsRequest(creations=[creation(), creation(host="1.1.1.1"), creation(host="1.1.1.1")])
-    outcome = done(create_acls(view, request, SeededRandom(8)))
+    outcome = run_to_completion(create_acls(view, request, SeededRandom(8)))
     assert [each.error_code for each in outcome.response.results] == [0, 0, 0]
     assert [each.host for each in messages(outcome.records)] == ["1.1.1.1"]
 
@@ -108,7 +108,7 @@ def test_what_is_there_is_not_written_again() -> None:
 )
 def test_what_is_wrong_with_one_leaves_the_others_alone(wrong: dict[str, Any]) -> None:
     request = CreateAclsRequest(creations=[creation(**wrong), creation()])
-    outcome = done(create_acls(view_of(), request, SeededRandom()))
+    outcome = run_to_completion(create_acls(view_of(), request, SeededRandom()))
     assert [each.error_code for each in outcome.response.results] == [ErrorCode.INVALID_REQUEST, 0]
     assert [each.resource_name for each in messages(outcome.records)] == ["orders"]
 
@@ -138,7 +138,7 @@ def test_filters(asked: dict[str, Any], left: list[str], count: int) -> None:
         creation(resource_name="*"),
         creation(resource_name="ordinary", principal="User:bob"),
     )
-    outcome = done(delete_acls(view, DeleteAclsRequest(filters=[a_filter(**asked)] * count)))
+    outcome = run_to_completion(delete_acls(view, DeleteAclsRequest(filters=[a_filter(**asked)] * count)))
     gone = [sorted(acl.resource_name for acl in each.matching_acls) for each in outcome.response.filter_results]
     assert gone == [gone[0]] * count
     assert len(outcome.records) == len(gone[0])
@@ -147,7 +147,7 @@ def test_filters(asked: dict[str, Any], left: list[str], count: int) -> None:
 
 def test_a_filter_of_an_unknown_kind_removes_nothing() -> None:
     view = with_acls(creation())
-    outcome = done(
+    outcome = run_to_completion(
         delete_acls(view, DeleteAclsRequest(filters=[a_filter(operation=99), a_filter(pattern_type_filter=9)]))
     )
     assert [each.error_code for each in outcome.response.filter_results] == [ErrorCode.INVALID_REQUEST] * 2
@@ -157,17 +157,17 @@ def test_a_filter_of_an_unknown_kind_removes_nothing() -> None:
 def test_too_many_at_once_are_refused() -> None:
     many = [creation(resource_name=f"t{number}") for number in range(MAX_RECORDS_PER_USER_OPERATION + 1)]
     with pytest.raises(ApiError) as refusal:
-        done(create_acls(view_of(), CreateAclsRequest(creations=many), SeededRandom()))
+        run_to_completion(create_acls(view_of(), CreateAclsRequest(creations=many), SeededRandom()))
     assert refusal.value.code == ErrorCode.POLICY_VIOLATION
 
 
 def test_few_filters_may_look_at_all_acls() -> None:
     wide = [a_filter(host_filter=f"10.0.0.{number}") for number in range(WIDE_MAX + 1)]
     narrow = [a_filter(principal_filter="User:bob"), a_filter(resource_name_filter="other")]
-    outcome = done(delete_acls(with_acls(creation()), DeleteAclsRequest(filters=wide[1:] + narrow)))
+    outcome = run_to_completion(delete_acls(with_acls(creation()), DeleteAclsRequest(filters=wide[1:] + narrow)))
     assert outcome.records == []
     with pytest.raises(ApiError) as refusal:
-        done(delete_acls(with_acls(creation()), DeleteAclsRequest(filters=wide)))
+        run_to_completion(delete_acls(with_acls(creation()), DeleteAclsRequest(filters=wide)))
     assert refusal.value.code == ErrorCode.INVALID_REQUEST
 
 

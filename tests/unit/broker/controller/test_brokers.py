@@ -10,7 +10,7 @@ from broker.controller import brokers
 from broker.controller.brokers import RegistrationContext, next_control_state, register_broker
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
 from broker.controller.view import ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.partitions import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import METADATA_VERSION
@@ -64,7 +64,7 @@ def registration(broker_id: int = 1, **changes: Any) -> BrokerRegistrationReques
 
 
 def test_a_new_broker_is_registered_fenced_with_the_next_offset_as_its_epoch() -> None:
-    outcome = done(register_broker(view_of(), registration(), CONTEXT))
+    outcome = run_to_completion(register_broker(view_of(), registration(), CONTEXT))
     assert outcome.response.broker_epoch == 77
     ((record, version),) = outcome.records
     assert isinstance(record, RegisterBrokerRecord) and version == 4
@@ -75,14 +75,16 @@ def test_a_new_broker_is_registered_fenced_with_the_next_offset_as_its_epoch() -
 
 def test_the_same_incarnation_keeps_its_epoch_and_state() -> None:
     view = view_of(broker_record(1, epoch=5, fenced=False, incarnation=1))
-    outcome = done(register_broker(view, registration(), CONTEXT._replace(has_valid_session=True)))
+    outcome = run_to_completion(register_broker(view, registration(), CONTEXT._replace(has_valid_session=True)))
     (record,) = messages(outcome.records)
     assert (record.broker_epoch, record.fenced) == (5, False) and outcome.response.broker_epoch == 5
 
 
 def test_a_new_incarnation_takes_the_old_one_out_of_the_isrs_first() -> None:
     topic = topic_records("t", 1, [partition_record([1, 2]), partition_record([2, 1]), partition_record([1])])
-    outcome = done(register_broker(view_of(*cluster(1, 2), *topic), registration(incarnation_id=uuid(9)), CONTEXT))
+    outcome = run_to_completion(
+        register_broker(view_of(*cluster(1, 2), *topic), registration(incarnation_id=uuid(9)), CONTEXT)
+    )
     *changes, record = messages(outcome.records)
     assert isinstance(record, RegisterBrokerRecord) and not outcome.is_atomic
     assert [(c.partition_id, c.leader, c.isr) for c in changes] == [(0, 2, [2]), (1, -2, [2]), (2, NO_LEADER, None)]
@@ -99,7 +101,7 @@ def test_with_elr_only_a_clean_shutdown_leaves_a_broker_eligible(
         config_record(2, "t", "min.insync.replicas", "2"),
     )
     request = registration(incarnation_id=uuid(9), previous_broker_epoch=previous_epoch)
-    outcome = done(register_broker(view, request, CONTEXT._replace(request_version=version)))
+    outcome = run_to_completion(register_broker(view, request, CONTEXT._replace(request_version=version)))
     changes = {c.partition_id: c for c in messages(outcome.records)[:-1]}
     assert changes[0].isr == [2] and changes[0].eligible_leader_replicas == elr
     if elr is None:
@@ -143,13 +145,13 @@ def test_with_elr_only_a_clean_shutdown_leaves_a_broker_eligible(
 )
 def test_refused_registrations(changes: dict[str, Any], code: ErrorCode) -> None:
     with pytest.raises(ApiError) as refusal:
-        done(register_broker(view_of(*cluster(2)), registration(**changes), CONTEXT))
+        run_to_completion(register_broker(view_of(*cluster(2)), registration(**changes), CONTEXT))
     assert refusal.value.code == code
 
 
 def test_another_incarnation_waits_for_the_end_of_the_session() -> None:
     with pytest.raises(ApiError) as refusal:
-        done(
+        run_to_completion(
             register_broker(
                 view_of(*cluster(1)), registration(incarnation_id=uuid(9)), CONTEXT._replace(has_valid_session=True)
             )
@@ -203,7 +205,7 @@ TOPIC = topic_records(
 def heartbeat_records(
     view: ControllerView, request: BrokerHeartbeatRequest, current: BrokerControlState, following: BrokerControlState
 ) -> list[Any]:
-    return messages(done(brokers.heartbeat_records(view, request, current, following)))
+    return messages(run_to_completion(brokers.heartbeat_records(view, request, current, following)))
 
 
 def test_unfencing_first_and_then_leaders_for_what_had_none() -> None:
@@ -273,12 +275,12 @@ def test_unregistering_takes_a_broker_out_of_isrs_and_elrs() -> None:
         *topic_records("t", 1, [partition_record([1, 2]), partition_record([1, 2], isr=[1], elr=[2])]),
         ELR,
     )
-    outcome = done(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=2)))
+    outcome = run_to_completion(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=2)))
     *changes, record = messages(outcome.records)
     assert record == UnregisterBrokerRecord(broker_id=2, broker_epoch=10)
     assert [(c.partition_id, c.isr) for c in changes] == [(0, [1]), (1, None)]
     with pytest.raises(ApiError) as refusal:
-        done(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=9)))
+        run_to_completion(brokers.unregister_broker(view, UnregisterBrokerRequest(broker_id=9)))
     assert refusal.value.code == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 

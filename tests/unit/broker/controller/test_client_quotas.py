@@ -10,7 +10,7 @@ import pytest
 
 from broker.controller.client_quotas import alter_client_quotas
 from broker.controller.topics import create_partitions, create_topics, delete_topics
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest
 from protocol.messages.create_partitions import CreatePartitionsRequest
@@ -39,7 +39,7 @@ def altered(
 ) -> tuple[list[object], list[int]]:
     view = view_of(*cluster(1), (quota_record(BYTES, 5.0, user="u"), 0))
     request = AlterClientQuotasRequest(entries=list(entries), validate_only=validate_only)
-    outcome = done(alter_client_quotas(view, request))
+    outcome = run_to_completion(alter_client_quotas(view, request))
     return messages(outcome.records), [each.error_code for each in outcome.response.entries]
 
 
@@ -127,12 +127,12 @@ def test_each_topic_is_charged_for_its_partitions() -> None:
         CreateTopicsRequest.CreatableTopic(name=name, num_partitions=2, replication_factor=1)
         for name in ("x", "y", "z")
     ]
-    created = done(create_topics(view, CreateTopicsRequest(topics=new), SeededRandom(), 7, Charged()))
+    created = run_to_completion(create_topics(view, CreateTopicsRequest(topics=new), SeededRandom(), 7, Charged()))
     assert [topic.error_code for topic in created.response.topics] == [0, 0, refused]
-    deleted = done(delete_topics(view, DeleteTopicsRequest(topic_names=["a", "b", "c"]), 5, Charged()))
+    deleted = run_to_completion(delete_topics(view, DeleteTopicsRequest(topic_names=["a", "b", "c"]), 5, Charged()))
     assert [topic.error_code for topic in deleted.response.responses] == [0, 0, refused]
     assert deleted.response.responses[2].name == "c"
     more = [CreatePartitionsRequest.CreatePartitionsTopic(name=name, count=4, assignments=None) for name in "abc"]
-    added = done(create_partitions(view, CreatePartitionsRequest(topics=more), SeededRandom(), Charged()))
+    added = run_to_completion(create_partitions(view, CreatePartitionsRequest(topics=more), SeededRandom(), Charged()))
     assert [topic.error_code for topic in added.response.results] == [0, 0, refused]
     assert len(added.records) == 4

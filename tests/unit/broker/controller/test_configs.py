@@ -6,7 +6,7 @@ import pytest
 
 from broker.controller.configs import ConfigOperation, alter_configs, incremental_alter_configs
 from broker.controller.view import ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import ResourceType
 from protocol.errors import ErrorCode
 from protocol.metadata.configs import ConfigRecord
@@ -32,12 +32,12 @@ BASE = [
 
 
 def alter(view: ControllerView, *resources: Resource, validate_only: bool = False) -> tuple[list[object], list[int]]:
-    outcome = done(incremental_alter_configs(view, altering(*resources, validate_only=validate_only)))
+    outcome = run_to_completion(incremental_alter_configs(view, altering(*resources, validate_only=validate_only)))
     return [record for record, _ in outcome.records], [r.error_code for r in outcome.response.responses]
 
 
 def replace(view: ControllerView, resource_type: int, name: str, **keys: str | None) -> tuple[list[object], list[int]]:
-    outcome = done(alter_configs(view, replacing(resource_type, name, **keys)))
+    outcome = run_to_completion(alter_configs(view, replacing(resource_type, name, **keys)))
     return [record for record, _ in outcome.records], [r.error_code for r in outcome.response.responses]
 
 

@@ -9,7 +9,7 @@ import pytest
 from broker.controller.credentials import handle
 from broker.controller.delegation_tokens import remove_expired_tokens
 from broker.controller.view import ControllerResult, ControllerSettings, ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image_records import VersionedRecord
 from broker.security.tokens import TokenSecret, TokenSettings
 from protocol.errors import ErrorCode
@@ -41,7 +41,7 @@ class Bench:
 
     def ask(self, request: Message, requester: str = "User:alice", version: int = 3) -> Message:
         decided = handle(self.view, request, version, requester, self.clock, self.random)
-        outcome = decided if isinstance(decided, ControllerResult) else done(decided)
+        outcome = decided if isinstance(decided, ControllerResult) else run_to_completion(decided)
         self.write(outcome.records)
         return outcome.response
 

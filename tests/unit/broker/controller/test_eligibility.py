@@ -12,7 +12,7 @@ import pytest
 from broker.controller import eligibility
 from broker.controller.brokers import fencing_records, unfencing_records
 from broker.controller.configs import ConfigOperation, incremental_alter_configs
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import ResourceType
 from broker.metadata.partitions import NO_LEADER
 from protocol.metadata.configs import ConfigRecord
@@ -47,7 +47,7 @@ def partitions_of(view):
 
 def set_min_isr(view, value, resource=(ResourceType.BROKER, "")):
     request = altering(alteration(*resource, (MIN_ISR, ConfigOperation.SET, str(value))))
-    return done(incremental_alter_configs(view, request))
+    return run_to_completion(incremental_alter_configs(view, request))
 
 
 @pytest.mark.parametrize("resource", [(ResourceType.BROKER, ""), (ResourceType.TOPIC, "t")])
@@ -84,7 +84,7 @@ def test_more_changes_than_fit_into_a_batch_are_in_a_safe_order(monkeypatch):
 
 def test_the_replication_factor_of_another_partition_does_not_matter():
     view = view_with(partition_record([3]), partition_record([1, 2]))
-    after = view.after(done(fencing_records(view, view.image.cluster.brokers[2])))
+    after = view.after(run_to_completion(fencing_records(view, view.image.cluster.brokers[2])))
     assert (partitions_of(after)[1].isr, partitions_of(after)[1].elr) == ((1,), (2,))
 
 
@@ -103,9 +103,9 @@ LEADERLESS: dict[str, Any] = {"isr": [], "leader": NO_LEADER, "last_known_elr": 
 )
 def test_a_new_controller_removes_stale_replicas(partition, elr):
     view = view_with(partition, fenced=(1, 2))
-    view = view.after(done(eligibility.remove_stale_replicas(view)))
+    view = view.after(run_to_completion(eligibility.remove_stale_replicas(view)))
     assert partitions_of(view)[0].elr == elr
-    view = view.after(done(unfencing_records(view, view.image.cluster.brokers[1])))
+    view = view.after(run_to_completion(unfencing_records(view, view.image.cluster.brokers[1])))
     assert partitions_of(view)[0].leader != 1
 
 
@@ -116,4 +116,4 @@ def test_a_new_controller_keeps_correct_elrs():
         partition_record([3, 1], isr=[3], elr=[1]),
         fenced=(1, 2),
     )
-    assert done(eligibility.remove_stale_replicas(view)) == []
+    assert run_to_completion(eligibility.remove_stale_replicas(view)) == []

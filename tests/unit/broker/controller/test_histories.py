@@ -21,7 +21,7 @@ from broker.controller.heartbeats import BrokerControlState
 from broker.controller.reassignment import alter_partition_reassignments
 from broker.controller.topics import create_partitions, create_topics, delete_topics
 from broker.controller.view import ControllerSettings, ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
 from broker.metadata.image_records import VersionedRecord, image_records
 from broker.metadata.partitions import RECOVERED
@@ -97,7 +97,7 @@ class Histories(RuleBasedStateMachine):
             rack=f"r{broker_id % 2}",
         )
         context = RegistrationContext(4, self.image.offset + 1, 1, False)
-        self.write(done(register_broker(self.view, request, context)).records)
+        self.write(run_to_completion(register_broker(self.view, request, context)).records)
 
     @rule(broker_id=BROKERS, following=st.sampled_from([FENCED, UNFENCED, LEAVING, GONE]))
     def heartbeat(self, broker_id: int, following: BrokerControlState) -> None:
@@ -108,29 +108,39 @@ class Histories(RuleBasedStateMachine):
         allowed = {FENCED: (UNFENCED, GONE), UNFENCED: (FENCED, LEAVING, GONE)}[current]
         if following in allowed:
             request = BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=broker.epoch)
-            self.write(done(brokers.heartbeat_records(self.view, request, current, following)))
+            self.write(run_to_completion(brokers.heartbeat_records(self.view, request, current, following)))
 
     @rule(broker_id=st.integers(2, 4))
     def unregister(self, broker_id: int) -> None:
         if broker_id in self.image.cluster.brokers:
-            self.write(done(brokers.unregister_broker(self.view, UnregisterBrokerRequest(broker_id=broker_id))).records)
+            self.write(
+                run_to_completion(
+                    brokers.unregister_broker(self.view, UnregisterBrokerRequest(broker_id=broker_id))
+                ).records
+            )
 
     @rule(name=NAMES, partitions=st.integers(1, 3), factor=st.integers(1, 3), unclean=st.booleans())
     def create(self, name: str, partitions: int, factor: int, unclean: bool) -> None:
         topic = CreateTopicsRequest.CreatableTopic(name=name, num_partitions=partitions, replication_factor=factor)
         if unclean:
             topic.configs.append(CreateTopicsRequest.CreatableTopicConfig(name=UNCLEAN_ELECTION, value="true"))
-        self.write(done(create_topics(self.view, CreateTopicsRequest(topics=[topic]), self.random, 7)).records)
+        self.write(
+            run_to_completion(create_topics(self.view, CreateTopicsRequest(topics=[topic]), self.random, 7)).records
+        )
 
     @rule(name=NAMES)
     def delete(self, name: str) -> None:
         state = DeleteTopicsRequest.DeleteTopicState(name=name)
-        self.write(done(delete_topics(self.view, DeleteTopicsRequest(topics=[state]), 6)).records)
+        self.write(run_to_completion(delete_topics(self.view, DeleteTopicsRequest(topics=[state]), 6)).records)
 
     @rule(name=NAMES, count=st.integers(1, 5))
     def add(self, name: str, count: int) -> None:
         addition = CreatePartitionsRequest.CreatePartitionsTopic(name=name, count=count, assignments=None)
-        self.write(done(create_partitions(self.view, CreatePartitionsRequest(topics=[addition]), self.random)).records)
+        self.write(
+            run_to_completion(
+                create_partitions(self.view, CreatePartitionsRequest(topics=[addition]), self.random)
+            ).records
+        )
 
     @rule(name=NAMES, enabled=st.booleans())
     def allow_unclean_elections(self, name: str, enabled: bool) -> None:
@@ -157,24 +167,24 @@ class Histories(RuleBasedStateMachine):
             broker_epoch=self.image.cluster.broker_epoch(partition.leader),
             topics=[AlterPartitionRequest.TopicData(topic_id=topic.id, partitions=[data])],
         )
-        self.write(done(alter_partition(self.view, request)).records)
+        self.write(run_to_completion(alter_partition(self.view, request)).records)
 
     @rule(name=NAMES, index=st.integers(0, 4), replicas=st.none() | st.lists(BROKERS, min_size=1, unique=True))
     def reassign(self, name: str, index: int, replicas: list[int] | None) -> None:
         entry = AlterPartitionReassignmentsRequest.ReassignablePartition(partition_index=index, replicas=replicas)
         topics = [AlterPartitionReassignmentsRequest.ReassignableTopic(name=name, partitions=[entry])]
         request = AlterPartitionReassignmentsRequest(topics=topics)
-        self.write(done(alter_partition_reassignments(self.view, request)).records)
+        self.write(run_to_completion(alter_partition_reassignments(self.view, request)).records)
 
     @rule(election_type=st.integers(0, 1))
     def elect(self, election_type: int) -> None:
         request = ElectLeadersRequest(election_type=election_type, topic_partitions=None)
-        self.write(done(leadership.elect_leaders(self.view, request)).records)
+        self.write(run_to_completion(leadership.elect_leaders(self.view, request)).records)
 
     @rule()
     def periodic_elections(self) -> None:
-        self.write(done(leadership.balance_leaders(self.view)).records)
-        self.write(done(leadership.elect_unclean_leaders(self.view)).records)
+        self.write(run_to_completion(leadership.balance_leaders(self.view)).records)
+        self.write(run_to_completion(leadership.elect_unclean_leaders(self.view)).records)
 
     @invariant()
     def the_isr_is_of_the_replicas_and_the_leader_of_the_isr(self) -> None:

@@ -11,7 +11,7 @@ from broker.controller.alter_partition import alter_partition, assign_replicas_t
 from broker.controller.leadership import balance_leaders, elect_leaders, elect_unclean_leaders
 from broker.controller.reassignment import alter_partition_reassignments, list_partition_reassignments
 from broker.controller.view import ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, RECOVERING
 from protocol.errors import ApiError, ErrorCode
@@ -75,7 +75,7 @@ def led_partition(**values: Any) -> list[VersionedRecord]:
 
 
 def alter(view: ControllerView, request: AlterPartitionRequest) -> tuple[list[Any], Any]:
-    outcome = done(alter_partition(view, request))
+    outcome = run_to_completion(alter_partition(view, request))
     assert not outcome.is_atomic
     return messages(outcome.records), outcome.response.topics[0].partitions[0]
 
@@ -131,7 +131,7 @@ def test_refused_isrs(request_: AlterPartitionRequest, code: ErrorCode) -> None:
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 9), (7, 10)])
 def test_a_broker_that_is_not_the_registered_one_changes_nothing(broker_id: int, epoch: int) -> None:
     with pytest.raises(ApiError) as refusal:
-        done(
+        run_to_completion(
             alter_partition(
                 view_of(*cluster(1), *led_partition()), proposal([1], broker_id=broker_id, broker_epoch=epoch)
             )
@@ -160,7 +160,9 @@ def elect(
     wanted = None
     if partitions is not None:
         wanted = [ElectLeadersRequest.TopicPartitions(topic=topic, partitions=partitions)]
-    outcome = done(elect_leaders(view, ElectLeadersRequest(election_type=election_type, topic_partitions=wanted)))
+    outcome = run_to_completion(
+        elect_leaders(view, ElectLeadersRequest(election_type=election_type, topic_partitions=wanted))
+    )
     codes = [r.error_code for t in outcome.response.replica_election_results for r in t.partition_result]
     return messages(outcome.records), codes
 
@@ -210,13 +212,13 @@ def test_an_unknown_kind_of_election() -> None:
 
 
 def test_leaders_are_balanced_periodically() -> None:
-    outcome = done(balance_leaders(view_of(*cluster(1, 2), *ELECTABLE)))
+    outcome = run_to_completion(balance_leaders(view_of(*cluster(1, 2), *ELECTABLE)))
     assert [(r.partition_id, r.leader) for r in messages(outcome.records)] == [(0, 1)] and not outcome.response
 
 
 def test_leaderless_partitions_get_unclean_leaders_where_that_is_allowed() -> None:
-    assert done(elect_unclean_leaders(view_of(*cluster(1, 2), *ELECTABLE))).records == []
-    outcome = done(elect_unclean_leaders(view_of(*cluster(1, 2), *ELECTABLE, UNCLEAN)))
+    assert run_to_completion(elect_unclean_leaders(view_of(*cluster(1, 2), *ELECTABLE))).records == []
+    outcome = run_to_completion(elect_unclean_leaders(view_of(*cluster(1, 2), *ELECTABLE, UNCLEAN)))
     assert [(r.partition_id, r.leader) for r in messages(outcome.records)] == [(3, 1)] and not outcome.response
 
 
@@ -239,7 +241,7 @@ def assign(view: ControllerView, directory: Uuid, topic_id: Uuid, *indexes: int)
             )
         ],
     )
-    outcome = done(assign_replicas_to_directories(view, request))
+    outcome = run_to_completion(assign_replicas_to_directories(view, request))
     codes = [p.error_code for d in outcome.response.directories for t in d.topics for p in t.partitions]
     return messages(outcome.records), codes
 
@@ -278,7 +280,7 @@ def reassign(
         topics=[AlterPartitionReassignmentsRequest.ReassignableTopic(name=name, partitions=[entry])],
         allow_replication_factor_change=may_resize,
     )
-    outcome = done(alter_partition_reassignments(view, request))
+    outcome = run_to_completion(alter_partition_reassignments(view, request))
     assert outcome.is_atomic
     return messages(outcome.records), outcome.response.responses[0].partitions[0].error_code
 
@@ -332,7 +334,9 @@ def test_reassignments_are_listed() -> None:
             for name in ("t", "u", "z")
         ],
     ):
-        response = done(list_partition_reassignments(image, ListPartitionReassignmentsRequest(topics=topics)))
+        response = run_to_completion(
+            list_partition_reassignments(image, ListPartitionReassignmentsRequest(topics=topics))
+        )
         (topic,) = response.topics
         (partition,) = topic.partitions
         assert (topic.name, partition.partition_index, partition.replicas) == ("t", 1, [2, 1])

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from broker.controller.partition_change_logger import LINES_MAX, PartitionChangeLogger, reason_of
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
@@ -37,7 +37,7 @@ class Bench:
         records: Sequence[VersionedRecord] = [
             (PartitionChangeRecord(topic_id=uuid(1), partition_id=each, **values), 2) for each in partitions or (0,)
         ]
-        done(self.news.on_records(self.image, records, reason))
+        run_to_completion(self.news.on_records(self.image, records, reason))
         self.image = replayed(self.image, records)
         return list(self._caplog.messages)
 
@@ -79,8 +79,8 @@ async def test_the_last_leader_is_back(bench: Bench, caplog: pytest.LogCaptureFi
 
 async def test_a_move_ends_with_a_leader_that_has_just_come_into_sync(bench: Bench) -> None:
     bench.change(replicas=[3, 1, 2], adding_replicas=[3], removing_replicas=[1, 2])
-    done = bench.change(replicas=[3], isr=[3], adding_replicas=[], removing_replicas=[], leader=3)
-    assert done == [
+    lines = bench.change(replicas=[3], isr=[3], adding_replicas=[], removing_replicas=[], leader=3)
+    assert lines == [
         "The leader of t-0 has changed from broker 1 to broker 3: why.",
         "t-0 has been moved from 1, 2 to 3.",
     ]
@@ -108,8 +108,8 @@ async def test_reassignments_begin_and_end(bench: Bench) -> None:
     begun = bench.change(replicas=[2, 3, 1], adding_replicas=[3], removing_replicas=[1])
     assert begun == ["t-0 is being moved from 1, 2 to 2, 3."]
     assert bench.change(isr=[1, 2, 3]) == []
-    done = bench.change(replicas=[2, 3], isr=[2, 3], adding_replicas=[], removing_replicas=[], leader=2)
-    assert done == [
+    lines = bench.change(replicas=[2, 3], isr=[2, 3], adding_replicas=[], removing_replicas=[], leader=2)
+    assert lines == [
         "The leader of t-0 has changed from broker 1 to broker 2: why.",
         "t-0 has been moved from 1, 2 to 2, 3.",
     ]

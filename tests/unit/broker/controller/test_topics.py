@@ -9,7 +9,7 @@ import pytest
 
 from broker.controller.topics import create_partitions, create_topics, delete_topics
 from broker.controller.view import ControllerSettings, ControllerView
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import ResourceType
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
@@ -42,7 +42,7 @@ def create(
     view: ControllerView, *topics: Topic, validate_only: bool = False, version: int = 7
 ) -> tuple[list[object], CreateTopicsResponse]:
     request = CreateTopicsRequest(topics=list(topics), validate_only=validate_only)
-    outcome = done(create_topics(view, request, SeededRandom(), version))
+    outcome = run_to_completion(create_topics(view, request, SeededRandom(), version))
     assert outcome.is_atomic
     return [record for record, _ in outcome.records], outcome.response
 
@@ -229,7 +229,7 @@ def test_names_that_share_folders(ignores_letter_case: bool) -> None:
 
 
 def delete(view: ControllerView, request: DeleteTopicsRequest, version: int = 6) -> tuple[list[object], list[Any]]:
-    outcome = done(delete_topics(view, request, version))
+    outcome = run_to_completion(delete_topics(view, request, version))
     results = [(r.name, r.topic_id, r.error_code) for r in outcome.response.responses]
     return [record for record, _ in outcome.records], results
 
@@ -290,7 +290,7 @@ def add(
     view: ControllerView, *topics: Addition, validate_only: bool = False
 ) -> tuple[list[PartitionRecord], list[int]]:
     request = CreatePartitionsRequest(topics=list(topics), validate_only=validate_only)
-    outcome = done(create_partitions(view, request, SeededRandom()))
+    outcome = run_to_completion(create_partitions(view, request, SeededRandom()))
     records = [record for record, _ in outcome.records]
     assert all(isinstance(record, PartitionRecord) for record in records)
     return records, [result.error_code for result in outcome.response.results]  # type: ignore[return-value]

@@ -22,7 +22,7 @@ def test_each_duration_falls_into_one_bucket() -> None:
 
 def test_a_request_that_waited_counts_like_one_that_did_not_but_for_the_wait() -> None:
     stats = RequestStats(1)
-    stats.answered(1.0, 1.001, 1.003)
+    stats.record_response(1.0, 1.001, 1.003)
     stats.waited(1.0, 1.001, 1.003, 2.0)
     assert stats.queue.counts == [2 * count for count in _only(0.001)]
     assert stats.local.counts == [2 * count for count in _only(0.002)]

@@ -28,7 +28,7 @@ OWN, OTHER = text(BROKER.cert_chain_pems[0]), text(ELSEWHERE.cert_chain_pems[0])
 
 def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
     """Whether a producer ends the handshake with a server that shows a certificate."""
-    needs(bool(java_trust_settings(confluent_kafka, [])), "the compiled helper: tools/build_native.py")
+    needs(bool(java_trust_settings(confluent_kafka, [])), "the C extension: tools/build_native.py")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     shown.configure_cert(context)
     with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as threads:

@@ -1,4 +1,4 @@
-"""A compiled helper that does not fit is left out."""
+"""A C extension that does not fit is left out."""
 
 from __future__ import annotations
 

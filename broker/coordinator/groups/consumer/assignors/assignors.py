@@ -148,7 +148,7 @@ class UniformAssignor:
         subscriptions = {member.topics for member in members.values()}
         subscribed = sorted(frozenset[Uuid]().union(*subscriptions))
         free = {topic: set(range(topics[topic].partition_count)) for topic in subscribed}
-        assignment = {member_id: _kept(member, free) for member_id, member in members.items()}
+        assignment = {member_id: _kept_partitions(member, free) for member_id, member in members.items()}
         if len(subscriptions) > 1:
             balance(assignment, free, members, topics)
         elif members:
@@ -156,7 +156,7 @@ class UniformAssignor:
         return assignment
 
 
-def _kept(member: MemberSubscription, free: dict[Uuid, set[int]]) -> dict[Uuid, frozenset[int]]:
+def _kept_partitions(member: MemberSubscription, free: dict[Uuid, set[int]]) -> dict[Uuid, frozenset[int]]:
     """Returns the partitions that the member has, less those of topics to which it no longer subscribes. They are no
     longer free then."""
     kept = {}

@@ -79,7 +79,7 @@ async def test_they_end_as_all_others(
     seed: int,
     is_secured: bool,
 ) -> None:
-    needs(NATIVE, "the compiled helper (tools/build_native.py)")
+    needs(NATIVE, "the C extension (tools/build_native.py)")
     time, sent = Time(), 0
     counts: Counter[str] = Counter()
     async with twins(tmp_path, monkeypatch, time, is_secured=is_secured) as (short, general):

@@ -10,7 +10,7 @@ import pytest
 
 from broker.api.handlers.envelope import handle
 from broker.cluster.envelope import read_response, wrap
-from broker.environment.time_slicing import done
+from broker.environment.time_slicing import run_to_completion
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE
 from broker.metadata.publishers import LoaderManifest
@@ -74,7 +74,7 @@ async def test_other_answers_are_for_the_client() -> None:
     response = DescribeQuorumResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     result = await answered(response)
     assert result.error_code == ErrorCode.NONE
-    assert done(read_response(result, DescribeQuorumRequest(), VERSION)) == response
+    assert run_to_completion(read_response(result, DescribeQuorumRequest(), VERSION)) == response
 
 
 @pytest.mark.parametrize("is_by_token", [False, True])
@@ -87,7 +87,7 @@ async def test_who_came_with_a_token_gets_none(is_by_token: bool) -> None:
     if is_by_token:
         code = ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
         expected = RenewDelegationTokenResponse(error_code=code, expiry_timestamp_ms=-1)
-    assert done(read_response(result, request, 2)) == expected
+    assert run_to_completion(read_response(result, request, 2)) == expected
 
 
 async def test_tokens_for_others_need_a_right_at_the_controller() -> None:
@@ -96,7 +96,7 @@ async def test_tokens_for_others_need_a_right_at_the_controller() -> None:
     authorizer = Authorizer(["User:admin"])
     authorizer.on_metadata(MetadataDelta(EMPTY_IMAGE), EMPTY_IMAGE, LoaderManifest(True))
     result = await answered(CreateDelegationTokenResponse(), envelope, authorizer)
-    response = done(read_response(result, request, 3))
+    response = run_to_completion(read_response(result, request, 3))
     assert isinstance(response, CreateDelegationTokenResponse)
     assert response.error_code == ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED
     assert (response.principal_name, response.token_requester_principal_name) == ("bob", "alice")

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.transactions.transaction_verification import (
     ProducerTransaction,
@@ -84,7 +84,7 @@ def request_of(
 
 def ask(
     bench: Bench, request: TxnOffsetCommitRequest, verifier: FixedVerifier | None = None
-) -> Answer[TxnOffsetCommitResponse]:
+) -> ResultOrFuture[TxnOffsetCommitResponse]:
     answer = bench.coordinator.commit_transactional_offsets(request, ADD, verifier or FixedVerifier())
     assert not isinstance(answer, Coroutine)
     return answer
@@ -99,7 +99,7 @@ def code_of(response: TxnOffsetCommitResponse) -> ErrorCode:
     return ErrorCode(response.topics[0].partitions[0].error_code)
 
 
-def end(bench: Bench, *, is_commit: bool = True, producer_id: int = PRODUCER) -> Answer[ErrorCode]:
+def end(bench: Bench, *, is_commit: bool = True, producer_id: int = PRODUCER) -> ResultOrFuture[ErrorCode]:
     return bench.coordinator.complete_transaction(0, TransactionMarker(producer_id, 2, 5, is_commit, 2))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TypeVar
 
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.coordinator.transactions.settings import TransactionSettings
@@ -120,20 +120,20 @@ class Bench:
 
     def init(
         self, transactional_id: str = ID, expected: tuple[int, int] | None = None, timeout_ms: int = TIMEOUT_MS
-    ) -> Answer[ProducerReply]:
+    ) -> ResultOrFuture[ProducerReply]:
         who = None if expected is None else ProducerIdAndEpoch(*expected)
         return self.coordinator.init_producer_id(transactional_id, timeout_ms, who)
 
     def add(
         self, who: tuple[int, int], *partitions: TopicPartition, version: int = 2, transactional_id: str = ID
-    ) -> Answer[ErrorCode]:
+    ) -> ResultOrFuture[ErrorCode]:
         return self.coordinator.add_partitions(
             transactional_id, ProducerIdAndEpoch(*who), frozenset(partitions), version
         )
 
     def end(
         self, who: tuple[int, int], is_commit: bool = True, version: int = 2, transactional_id: str = ID
-    ) -> Answer[ProducerReply]:
+    ) -> ResultOrFuture[ProducerReply]:
         return self.coordinator.end_transaction(transactional_id, ProducerIdAndEpoch(*who), is_commit, version)
 
     def begun(self, *partitions: TopicPartition, transactional_id: str = ID) -> tuple[int, int]:
@@ -159,7 +159,7 @@ class NoTimers:
     def cancel(self, key: object) -> None: ...
 
 
-def now(answer: Answer[T]) -> T:
+def now(answer: ResultOrFuture[T]) -> T:
     """Returns an answer that must be there without waiting."""
     if isinstance(answer, asyncio.Future):
         return answer.result()

@@ -20,7 +20,7 @@ from broker.coordinator.transactions.transaction import (
     ProducerIdAndEpoch,
     Transaction,
     TransactionState,
-    completed,
+    complete_end,
     identity_when_complete,
 )
 from protocol.errors import ErrorCode
@@ -278,7 +278,7 @@ def test_the_end_of_what_nobody_knows(version: int) -> None:
 @pytest.mark.parametrize("is_commit", [True, False])
 def test_completion(version: int, is_commit: bool) -> None:
     decided = changed(end(transaction(ONGOING), (ID, 5), is_commit, version))
-    complete = completed(decided, NOW + 1)
+    complete = complete_end(decided, NOW + 1)
     assert complete.state is (COMPLETE_COMMIT if is_commit else COMPLETE_ABORT)
     assert (complete.producer_id, complete.epoch) == identity_when_complete(decided) == (ID, 6 if version == 2 else 5)
     assert (complete.partitions, complete.start_ms, complete.last_update_ms) == (frozenset(), BEFORE, NOW + 1)
@@ -292,7 +292,7 @@ def test_the_last_epoch_is_followed_by_another_producer_id(is_commit: bool) -> N
     assert (decided.producer_id, decided.epoch, decided.next_producer_id) == (ID, EPOCH_MAX, NEXT_ID)
     assert identity_when_complete(decided) == (NEXT_ID, 0)
     assert end(decided, (ID, EPOCH_MAX - 1), is_commit, 2) == CONCURRENT, "a retry"
-    complete = completed(decided, NOW)
+    complete = complete_end(decided, NOW)
     assert (complete.producer_id, complete.previous_producer_id, complete.next_producer_id) == (NEXT_ID, ID, -1)
     assert (complete.epoch, complete.last_epoch) == (0, EPOCH_MAX - 1)
     assert end(complete, (ID, EPOCH_MAX - 1), is_commit, 2) == NONE, "a retry, later"
@@ -324,7 +324,7 @@ def test_before_version_2_the_last_epoch_ends_like_any_other() -> None:
 def test_an_abort_without_the_client_takes_its_epoch_away(version: int) -> None:
     aborted = changed(abort_without_client(transaction(ONGOING), version, no_ids, NOW))
     assert (aborted.state, aborted.epoch, aborted.client_version) == (PREPARE_ABORT, 6, 2 if version == 2 else 0)
-    complete = completed(aborted, NOW)
+    complete = complete_end(aborted, NOW)
     assert (complete.producer_id, complete.epoch) == (ID, 6)
     assert end(complete, (ID, 5), True, 0) == FENCED
 
@@ -332,7 +332,7 @@ def test_an_abort_without_the_client_takes_its_epoch_away(version: int) -> None:
 @pytest.mark.parametrize("epoch", [EPOCH_MAX - 1, EPOCH_MAX])
 def test_an_abort_in_the_last_epoch(epoch: int) -> None:
     old = changed(abort_without_client(transaction(ONGOING, epoch=epoch), 1, no_ids, NOW))
-    assert old.epoch == EPOCH_MAX and changed(begin(completed(old, NOW))).producer_id == NEXT_ID
+    assert old.epoch == EPOCH_MAX and changed(begin(complete_end(old, NOW))).producer_id == NEXT_ID
     assert abort_without_client(transaction(ONGOING, epoch=epoch), 2, no_ids, NOW) == LOADING
     new = changed(abort_without_client(transaction(ONGOING, epoch=epoch), 2, next_id, NOW))
     assert new.epoch == EPOCH_MAX and identity_when_complete(new) == (NEXT_ID, 0)

@@ -197,7 +197,7 @@ async def test_large_ranges_are_whole_and_in_order(way: str, tmp_path: Path, mon
 
     def counted(socket: int, head: Buffer, file: int, offset: int, size: int) -> int:
         nonlocal passed
-        assert send_cached is not None, "the compiled helper is missing"
+        assert send_cached is not None, "the C extension is missing"
         taken = send_cached(socket, head, file, offset, size)
         passed += taken
         return taken

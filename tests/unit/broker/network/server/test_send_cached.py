@@ -1,4 +1,4 @@
-"""The compiled helper that hands a file to a socket, by itself."""
+"""The C extension that hands a file to a socket, by itself."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def file(tmp_path: Path) -> Iterator[int]:
 
 
 def send(ours: socket.socket, head: bytes, file: int, offset: int, size: int) -> int:
-    assert send_cached is not None, "the compiled helper is missing"
+    assert send_cached is not None, "the C extension is missing"
     return send_cached(ours.fileno(), head, file, offset, size)
 
 

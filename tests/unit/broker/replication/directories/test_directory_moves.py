@@ -644,7 +644,7 @@ async def test_a_sync_of_the_log_before_that_fails_leaves_nobody_waiting(
     job = replica.log.flush_begin()
     assert job is not None
     flusher._again.add(replica)
-    flusher._done(replica, job, failed, 0.0)
+    flusher._on_flushed(replica, job, failed, 0.0)
     assert requested == [replica]
 
 

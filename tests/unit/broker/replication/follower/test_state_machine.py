@@ -130,7 +130,7 @@ def answer(
 def take(
     fetcher: FetcherStateMachine, response: FetchResponse, now_s: float = 0.0
 ) -> list[tuple[FetchState, FetchAction]]:
-    code, found = fetcher.answered(response)
+    code, found = fetcher.on_response(response)
     assert code == ErrorCode.NONE
     return [(state, fetcher.judge(state, data, now_s)) for state, data in found]
 
@@ -290,7 +290,7 @@ def test_after_an_error_of_the_session_all_is_asked_anew(code: ErrorCode, sessio
     fetcher.next_fetch(0.0)
     take(fetcher, answer(replica))
     fetcher.next_fetch(0.0)
-    assert fetcher.answered(answer(code=code)) == (code, [])
+    assert fetcher.on_response(answer(code=code)) == (code, [])
     request = fetcher.next_fetch(0.0)
     assert request is not None and (request.session_id, request.session_epoch) == (session_id, 0)
     assert set(asked(request)) == {replica.key}
@@ -322,13 +322,13 @@ def test_an_answer_that_does_not_fit_ends_the_session() -> None:
     one, two = FakeReplica(1), FakeReplica(1, partition=1)
     fetcher = made(one)
     fetcher.next_fetch(0.0)
-    assert fetcher.answered(answer(one, two)) == (ErrorCode.INVALID_FETCH_SESSION_EPOCH, [])
+    assert fetcher.on_response(answer(one, two)) == (ErrorCode.INVALID_FETCH_SESSION_EPOCH, [])
     fetcher.next_fetch(0.0)
-    assert fetcher.answered(answer())[0] == ErrorCode.INVALID_FETCH_SESSION_EPOCH, "a full answer names all"
+    assert fetcher.on_response(answer())[0] == ErrorCode.INVALID_FETCH_SESSION_EPOCH, "a full answer names all"
     fetcher.next_fetch(0.0)
     take(fetcher, answer(one))
     fetcher.next_fetch(0.0)
-    assert fetcher.answered(answer(session_id=8))[0] == ErrorCode.INVALID_FETCH_SESSION_EPOCH
+    assert fetcher.on_response(answer(session_id=8))[0] == ErrorCode.INVALID_FETCH_SESSION_EPOCH
 
 
 # Errors.

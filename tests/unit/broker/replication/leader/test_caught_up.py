@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from broker.replication.leader import fetch_reader as fetching
+from broker.replication.leader import fetch_reader
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
@@ -41,7 +41,7 @@ def all_rest(cluster: MiniCluster) -> bool:
 
 async def test_only_what_has_changed_is_looked_at(cluster: MiniCluster) -> None:
     looked_at: set[int] = set()
-    read = fetching._read
+    read = fetch_reader._read
 
     def reading(manager: Any, replica: Replica, *arguments: Any) -> Any:
         looked_at.add(replica.topic_partition.partition)
@@ -49,7 +49,7 @@ async def test_only_what_has_changed_is_looked_at(cluster: MiniCluster) -> None:
 
     sessions = list(cluster.nodes[1].services.fetch_sessions)
     before = [session.fetches for session in sessions]
-    with patch.object(fetching, "_read", reading):
+    with patch.object(fetch_reader, "_read", reading):
         async with connected(cluster.nodes[1]) as client:
             assert (await produce(client, "t", batch(b"x"), partition=7)).error_code == ErrorCode.NONE
         await until(

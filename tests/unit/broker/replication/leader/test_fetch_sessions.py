@@ -7,9 +7,9 @@ import pytest
 from broker.replication.leader.fetch_sessions import (
     EPOCH_MAX,
     EVICTION_S,
-    Answers,
     FetchContext,
     FetchSessions,
+    PartitionResponses,
     next_epoch,
 )
 from protocol.errors import ErrorCode
@@ -68,7 +68,7 @@ def open_session(
     return made.open(asked, version, lambda topic_id: "t" if topic_id == ID else None, is_follower=follower)
 
 
-def answers(context: FetchContext, **fields: object) -> Answers:
+def answers(context: FetchContext, **fields: object) -> PartitionResponses:
     """The same answer for each partition of the request."""
     values = {"high_watermark": 10, "log_start_offset": 0, "records": b"", **fields}
     return [

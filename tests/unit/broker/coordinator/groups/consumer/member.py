@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from broker.coordinator.groups.group import ClientInfo
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition, Uuid
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
@@ -20,7 +20,7 @@ GONE = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GR
 """On these errors a member gives up everything, and joins again."""
 
 
-def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> Answer[Response]:
+def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> ResultOrFuture[Response]:
     """Sends a heartbeat that says only what is given."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
     hidden = bench.hidden_topics
@@ -62,7 +62,7 @@ class Member:
 
     # ---- requests
 
-    def ask(self, *, is_full: bool = False, epoch: int | None = None) -> Answer[Response]:
+    def ask(self, *, is_full: bool = False, epoch: int | None = None) -> ResultOrFuture[Response]:
         """Sends a heartbeat with what the member has now. That is all if the last answer was lost."""
         is_joining, is_full = self.epoch == 0, is_full or self.is_waiting
         self.is_waiting = True

@@ -10,7 +10,7 @@ from broker.coordinator.groups.settings import StreamsSettings
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode
 from broker.coordinator.groups.streams.tasks import NO_TASKS, Tasks
-from broker.coordinator.runtime.results import Answer
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.errors import ErrorCode
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest as Request
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatResponse as Response
@@ -53,7 +53,9 @@ STATEFUL = topology(subtopology("0", "t", logs=["t0"]))
 """Three stateful tasks. Their topics exist."""
 
 
-def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> Answer[HeartbeatResult]:
+def heartbeat(
+    bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any
+) -> ResultOrFuture[HeartbeatResult]:
     """Sends a heartbeat that says only what is given."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
     return bench.coordinator.streams.heartbeat(ClientInfo("client", HOST, version), request)
@@ -92,7 +94,7 @@ class Member:
         """The active partitions by port."""
         self._sent: Tasks | None = None
 
-    def ask(self, *, epoch: int | None = None, **fields: Any) -> Answer[HeartbeatResult]:
+    def ask(self, *, epoch: int | None = None, **fields: Any) -> ResultOrFuture[HeartbeatResult]:
         said: dict[str, Any] = {"endpoint_information_epoch": self.endpoints_epoch, **self.always}
         if self.epoch == 0 and epoch is None:
             said |= self.joining
