@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from client import share_groups, streams_groups
 from client.client import Client
 from client.errors import RefusedError, UnsupportedApiError
-from client.groups import DEAD, SHARE, STREAMS, Group, Position, commit, committed, describe_coordinated
+from client.groups import DEAD, SHARE, STREAMS, Group, Position, commit, committed, delete_offsets, describe_coordinated
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
@@ -61,3 +61,15 @@ def positions_of(client: Client, group: str, group_type: str) -> dict[TopicParti
 def set_positions(client: Client, group: str, group_type: str, offsets: Mapping[TopicPartition, int]) -> None:
     """The group must have no members. A missing one is created."""
     (share_groups.alter_start_offsets if group_type == SHARE else commit)(client, group, offsets)
+
+
+def delete_positions(
+    client: Client, group: str, group_type: str, partitions: Sequence[TopicPartition]
+) -> dict[TopicPartition, int]:
+    """Returns an error code for each partition. A share group loses its offsets in the whole topics.
+
+    Raises RefusedError for the group as a whole."""
+    if group_type != SHARE:
+        return delete_offsets(client, group, partitions)
+    codes = share_groups.delete_start_offsets(client, group, {each.topic for each in partitions})
+    return {each: codes[each.topic] for each in partitions if each.topic in codes}

@@ -23,7 +23,7 @@ def tail(
 ) -> Iterator[Record]:
     """Yields the records from `start` to below `end`, and stops early after `bytes_max`."""
     while start < end and bytes_max > 0:
-        response = _fetch(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
+        response = fetch_partition(client, leader, partition, start, min(PIECE_BYTES, bytes_max))
         data = response.records
         if response.error_code or not data:
             check(response.error_code, operation="read", topic=partition.topic)
@@ -43,14 +43,17 @@ def tail(
             return
 
 
-def _fetch(
-    client: Client, leader: int, partition: TopicPartition, offset: int, bytes_max: int
+def fetch_partition(
+    client: Client, leader: int, partition: TopicPartition, offset: int, bytes_max: int, isolation: int = 0
 ) -> FetchResponse.PartitionData:
+    """Sends one fetch that does not wait. The first batch comes whole, even if it is larger than `bytes_max`."""
     wanted = FetchRequest.FetchPartition(
         partition=partition.partition, fetch_offset=offset, partition_max_bytes=bytes_max
     )
     request = FetchRequest(
-        topics=[FetchRequest.FetchTopic(topic=partition.topic, partitions=[wanted])], max_bytes=bytes_max
+        topics=[FetchRequest.FetchTopic(topic=partition.topic, partitions=[wanted])],
+        max_bytes=bytes_max,
+        isolation_level=isolation,
     )
     response = client.ask(request, FetchResponse, leader, newest=_NAMES_TOPICS)
     check(response.error_code, operation="read", topic=partition.topic)

@@ -45,6 +45,7 @@ class LaunchSpec(msgspec.Struct):
     """The properties of a client of the node, without a login."""
     properties: dict[str, str]
     is_read_only: bool
+    base_path: str
     key: str
 
     @property
@@ -77,6 +78,7 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
         parse_addresses(spec.client["bootstrap.servers"]),
         settings_without_login(spec.client),
         is_read_only=spec.is_read_only,
+        base_path=spec.base_path,
         key=spec.key,
         names=[spec.host],
         has_logins=spec.client["security.protocol"] in OVER_SASL,

@@ -109,6 +109,7 @@ class GatewayLauncher:
             "client": client_properties(self._config, listener),
             "properties": binding.properties,
             "is_read_only": self._config.console_read_only,
+            "base_path": self._config.console_base_path,
             "key": key,
         }
 

@@ -18,7 +18,7 @@ from admin.quantities import pluralize
 from client.client import Client
 from client.errors import ClientError, check
 from client.exits import OK
-from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, delete_offsets, list_all_groups
+from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
 from client.offsets import Offsets, within_log
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format
 from commands.clusters.attempts import Attempts
@@ -26,7 +26,6 @@ from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
-from protocol.ids import TopicPartition
 
 _NAMES = "a name, or a pattern such as 'order*'"
 _OF_TOPICS = "only in this topic, or in some of its partitions as TOPIC:0,1 (repeatable)"
@@ -261,7 +260,7 @@ _DELETED_COLUMNS = (
 
 
 def _run_delete_offsets(options: argparse.Namespace) -> int:
-    from client.any_group import positions_of
+    from client.any_group import delete_positions, positions_of
 
     attempts = Attempts()
     rows: list[Row] = []
@@ -275,21 +274,12 @@ def _run_delete_offsets(options: argparse.Namespace) -> int:
         if group.type == SHARE and len(partitions) < sum(each.topic in topics for each in positions):
             raise ClientError(f"Group {group.id} is a share group, which forgets only whole topics: name no partitions")
         confirm(f"Delete the offsets of group {group.id} in {', '.join(map(str, partitions))}?", options.yes)
-        for partition, code in _delete_offsets(client, group, partitions).items():
+        for partition, code in delete_positions(client, group.id, group.type, partitions).items():
             with attempts.attempt(str(partition)):
                 check(code, operation="read", topic=partition.topic)
                 rows.append({**partition._asdict(), "offset": positions[partition].offset, "result": "deleted"})
     show(rows, _DELETED_COLUMNS, output_format(options))
     return attempts.code
-
-
-def _delete_offsets(client: Client, group: Listing, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
-    from client.share_groups import delete_start_offsets
-
-    if group.type != SHARE:
-        return delete_offsets(client, group.id, partitions)
-    codes = delete_start_offsets(client, group.id, {each.topic for each in partitions})
-    return {each: codes[each.topic] for each in partitions if each.topic in codes}
 
 
 _EXPORT_COLUMNS = (Column("group"), Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset")))

@@ -19,7 +19,8 @@ class TopicRow(NamedTuple):
     replicas: int
     records: int | None
     size: int | None
-    """Records and size are None if no broker reports them to this user."""
+    """Records and size are None unless the brokers report them for all partitions. `records` is an upper bound: it
+    counts offsets, including those of compacted records and transaction markers."""
     records_per_s: float
     trouble: str
     """A short description of its partitions' problem, if any."""
@@ -34,6 +35,8 @@ class ClusterView:
     sizes: Mapping[TopicPartition, int]
     """The bytes of each partition, as its leader has them."""
     points: tuple[Point, ...] = ()
+    has_rates: bool = True
+    """False for the first poll, because a rate needs two."""
 
     @cached_property
     def topics(self) -> Mapping[str, Topic]:
@@ -45,7 +48,17 @@ class ClusterView:
 
     @cached_property
     def size(self) -> int | None:
-        return _sum(self.sizes.values())
+        return sum(self.sizes.values()) if self.sizes else None
+
+    @cached_property
+    def is_size_whole(self) -> bool:
+        return all(row.size is not None for row in self.rows)
+
+    @cached_property
+    def is_lag_whole(self) -> bool:
+        """Whether the lag of all groups is known in all their partitions."""
+        groups = self.rates.groups
+        return len(groups) == len(self.look.states) and all(each.lag_is_whole for each in groups)
 
     def row_of(self, topic: Topic) -> TopicRow:
         partitions = [TopicPartition(topic.name, each.number) for each in topic.partitions]
@@ -70,8 +83,12 @@ class ClusterView:
 
 
 def _sum(values: Iterable[int | None]) -> int | None:
-    known = [each for each in values if each is not None]
-    return sum(known) if known else None
+    total = 0
+    for each in values:
+        if each is None:
+            return None
+        total += each
+    return total
 
 
 def _trouble(topic: Topic) -> str:

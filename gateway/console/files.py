@@ -3,31 +3,42 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Generator
+from functools import partial
 
 from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
+from client.errors import ClientError
 from gateway.console.records import download
+from gateway.console.records.json_paths import parse_columns
+from gateway.console.records.reading import leaderless_notes
 from gateway.console.request_context import RequestContext
-from gateway.console.views.records import all_of, partition_of, record_at, search_in
+from gateway.console.views.records import formats_in, partition_of, record_at, search_in, start_cursor, topic_in
 
 
 def all_records(request: Request) -> Response:
     """Returns all records that the records page with this query would list."""
     is_csv = request.query_params.get("as") == "csv"
+    columns = parse_columns(request.query_params.get("columns", ""))
+    write = partial(download.as_csv, columns=list(columns.values())) if is_csv else download.as_json
 
     def pieces() -> Generator[bytes, None, None]:
         with RequestContext(request) as context:
-            name, search = context.topic.name, search_in(context)
-            write = download.as_csv if is_csv else download.as_json
-            yield from download.lines(context.client, name, all_of(context), search, write)
+            topic, search = topic_in(context), search_in(context, formats_in(context, has_defaults=False))
+            for note in leaderless_notes(topic.leaderless):
+                raise ClientError(f"{note} The file would be incomplete: choose a partition, or try again later")
+            cursor, is_committed = (
+                start_cursor(context.client, topic, context.fields),
+                bool(context.fields["committed"]),
+            )
+            yield from download.lines(context.client, topic.name, cursor, search, write, is_committed=is_committed)
 
     rest = pieces()
     first = next(rest, b"")  # An error surfaces now, while it can still be shown as a page.
     return StreamingResponse(
-        _stream(download.HEADING + first if is_csv else first, rest),
+        _stream(download.csv_heading(columns) + first if is_csv else first, rest),
         media_type="text/csv" if is_csv else "application/jsonl",
         headers=_saved_as(f"{request.path_params['topic']}.{'csv' if is_csv else 'jsonl'}"),
     )

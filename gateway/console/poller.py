@@ -122,7 +122,8 @@ class _Sampler:
             self._fetch_log_sizes(snapshot, look)
         self._topics = snapshot.topics
         found = rates(self._before, look, snapshot.topics, INTERNAL)
-        if self._before is not None:
+        has_rates = self._before is not None
+        if has_rates:
             self.points = append_sample(
                 self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None
             )
@@ -134,7 +135,7 @@ class _Sampler:
             brokers=snapshot.brokers,
             topics=snapshot.topics,
         )
-        return ClusterView(kept, look, found, self._starts, self._sizes, self.points)
+        return ClusterView(kept, look, found, self._starts, self._sizes, self.points, has_rates)
 
     def _fetch_log_sizes(self, snapshot: Snapshot, look: OffsetSample) -> None:
         starts: dict[TopicPartition, int] = {}

@@ -34,6 +34,8 @@ class ConsoleConfig(NamedTuple):
     has_sessions: bool = False
     """Whether users log in, and so can log out."""
     has_registry: bool = False
+    base_path: str = ""
+    """The prefix of all URLs, without a slash at its end."""
 
 
 def user_context_of(request: Request) -> UserContext | None:

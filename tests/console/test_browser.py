@@ -194,7 +194,7 @@ def test_a_search_shows_its_progress_stops_and_goes_on(page: Page) -> None:
     page.route("**/*cursor=*", lambda route: held.append(route))
     visit(page, "/topics/orders?q=Oslo")
     wait_until(lambda: page.title() and held)  # Playwright handles its events during calls.
-    expect(page.locator("#more")).to_contain_text(f"of {shop.ORDERS} searched")
+    expect(page.locator("#more")).to_contain_text(f"of {shop.ORDERS} offsets searched")
     with page.expect_event("requestfailed"):
         page.get_by_role("button", name="Stop").click()
     assert page.locator(ROWS).count() <= 50

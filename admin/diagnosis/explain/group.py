@@ -19,7 +19,7 @@ from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
-from client.errors import ClientError
+from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
@@ -133,7 +133,10 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
 
 
 def _rebalances(client: Client, name: str) -> list[Rebalance]:
-    there = leaders(client, [OFFSETS_TOPIC])
+    try:
+        there = leaders(client, [OFFSETS_TOPIC])
+    except RefusedError:
+        return []  # A consumer's usual ACLs do not cover this topic.
     if not there:
         return []
     partition = TopicPartition(OFFSETS_TOPIC, partition_for(name, len(there)))

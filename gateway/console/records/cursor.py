@@ -11,7 +11,9 @@ from client.errors import ClientError
 
 STEP: Final = 100
 """The initial number of offsets to read per partition. `reading.py` adapts it."""
-_FORM: Final = re.compile(r"([bfl])\.(\d{1,9})\.((?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?!$))?)*)", re.ASCII)
+_FORM: Final = re.compile(
+    r"([bfl])\.(\d{1,9})\.((?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?=\d)|(?!\d)))*+)(?:\.([0-9a-f]{32}))?", re.ASCII
+)
 
 
 class Direction(Enum):
@@ -33,6 +35,8 @@ class Cursor(NamedTuple):
     direction: Direction
     spans: Mapping[int, Span]
     step: int = STEP
+    topic_id: str = ""
+    """In hexadecimal. It reveals a topic that was deleted and created again. Brokers before Kafka 2.8 have none."""
 
     @property
     def left(self) -> int:
@@ -45,7 +49,7 @@ class Cursor(NamedTuple):
             for partition, span in sorted(self.spans.items())
             if span.at != span.limit or self.direction is Direction.LIVE
         )
-        return f"{self.direction.value}.{self.step}.{spans}"
+        return f"{self.direction.value}.{self.step}.{spans}{self.topic_id and '.' + self.topic_id}"
 
 
 def parse_cursor(text: str) -> Cursor:
@@ -53,9 +57,9 @@ def parse_cursor(text: str) -> Cursor:
     found = _FORM.fullmatch(text)
     if found is None:
         raise ClientError("This URL is incomplete: open the topic again")
-    direction, step, spans = found.groups()
+    direction, step, spans, topic_id = found.groups("")
     parsed: dict[int, Span] = {}
     for each in filter(None, spans.split("_")):
         partition, at, limit = map(int, each.split("-"))
         parsed[partition] = Span(at, limit)
-    return Cursor(Direction(direction), parsed, max(int(step), 1))
+    return Cursor(Direction(direction), parsed, max(int(step), 1), topic_id)

@@ -1,47 +1,92 @@
-"""Reads a page of records: the requested number, or the matches that a search finds in a short time."""
+"""Reads a page of records: the requested number, or the matches that a search finds in a short time.
+
+A page has a note for everything that it leaves out.
+"""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
+from admin.quantities import pluralize
 from client.client import Client
+from client.errors import ClientError, check
 from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
-from gateway.console.records.cursor import Cursor, Direction, Span
-from gateway.console.records.scanning import Part, scan
+from gateway.console.records.cursor import STEP, Cursor, Direction, Span
+from gateway.console.records.fetching import PartitionFetcher
+from gateway.console.records.json_paths import Path
+from gateway.console.records.live import NOT_STARTED, follow_ends, keep_newest
+from gateway.console.records.merging import Merger
+from gateway.console.records.scanning import scan
 from gateway.console.records.searching import Search
-from gateway.console.records.shown import Row
-from protocol.ids import TopicPartition
+from gateway.console.records.shown import Row, row_of
+from protocol.ids import ZERO_UUID, TopicPartition
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.records.batch import RecordBatch
+from protocol.records.record import Record
 
 TURN_S: Final = 0.7
 """How long a page keeps reading while it has too few records. It then reports its progress, and is requested again."""
 STEP_MAX: Final = 200_000
+FIRST_OFFSETS: Final = 4000
+"""The partitions share this many offsets in the first step."""
 QUICK_S: Final = 0.2
+PARTITIONS_NAMED: Final = 20
+
+
+class TopicState(NamedTuple):
+    name: str
+    id: str
+    readable: list[int]
+    leaderless: list[int]
 
 
 class Page(NamedTuple):
     rows: list[Row]
     cursor: Cursor
-    is_over: bool
-    """Whether there is nothing left to read."""
+    notes: list[str]
+    """Sentences about the records that are missing before these rows."""
+
+    @property
+    def is_over(self) -> bool:
+        return not self.cursor.left and self.cursor.direction is not Direction.LIVE
+
+
+def describe(client: Client, topic: str, only: int | None = None) -> TopicState:
+    """Returns a topic's current partitions, or the `only` one. Raises ClientError."""
+    wanted = [MetadataRequest.MetadataRequestTopic(name=topic)]
+    (found,) = client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse).topics
+    check(found.error_code, operation="read", topic=topic)
+    partitions = [each for each in found.partitions if only in (None, each.partition_index)]
+    if not partitions:
+        raise ClientError(f"{topic} has no such partition: it has 0 to {len(found.partitions) - 1}")
+    return TopicState(
+        topic,
+        "" if found.topic_id == ZERO_UUID else found.topic_id.hex(),
+        sorted(each.partition_index for each in partitions if each.leader_id >= 0),
+        sorted(each.partition_index for each in partitions if each.leader_id < 0),
+    )
 
 
 def begin(
     client: Client,
-    topic: str,
-    partitions: Collection[int],
+    topic: TopicState,
     direction: Direction,
     *,
     offset: int | None = None,
     time_ms: int | None = None,
+    until_ms: int | None = None,
 ) -> Cursor:
-    """Returns the initial cursor: at an offset, at a time, or at the end where the direction starts."""
-    wanted = [TopicPartition(topic, number) for number in partitions]
-    ends = offsets_at(client, wanted, LATEST)
+    """Returns the initial cursor: at an offset, at a time, or at the end where the direction starts.
+
+    Each partition ends before its first record with a timestamp of `until_ms` or later.
+    """
+    wanted = [TopicPartition(topic.name, number) for number in topic.readable]
+    ends = offsets_at(client, wanted, LATEST) if until_ms is None else offsets_since(client, wanted, until_ms)[0]
     if direction is Direction.LIVE:
-        return Cursor(direction, {each.partition: Span(end, end) for each, end in ends.items()})
-    if offset is not None:
+        starts = ends
+    elif offset is not None:
         starts = within_log(client, dict.fromkeys(wanted, offset))
     elif time_ms is not None:
         starts, _ = offsets_since(client, wanted, time_ms)
@@ -50,108 +95,89 @@ def begin(
     spans = {each.partition: Span(starts[each], max(ends[each], starts[each])) for each in wanted}
     if direction is Direction.BACKWARDS:
         spans = {number: Span(span.limit, span.at) for number, span in spans.items()}
-    return Cursor(direction, spans)
+    if direction is Direction.LIVE:
+        spans |= dict.fromkeys(topic.leaderless, NOT_STARTED)
+    return Cursor(direction, spans, min(STEP, max(FIRST_OFFSETS // max(len(wanted), 1), 2)), topic.id)
 
 
-def read(client: Client, topic: str, cursor: Cursor, search: Search, count: int) -> Page:
+def read(
+    client: Client, topic: TopicState, cursor: Cursor, search: Search, count: int, columns: Sequence[Path] = ()
+) -> Page:
     """Returns the next records. Raises ClientError."""
+    is_recreated = bool(cursor.topic_id and topic.id) and cursor.topic_id != topic.id
     if cursor.direction is Direction.LIVE:
-        cursor = _follow_ends(client, topic, cursor, count if search.matcher is None else None)
+        return _read_live(client, topic, cursor, search, count, columns, is_recreated=is_recreated)
+    if is_recreated:
+        raise ClientError(f"{topic.name} was deleted and created again: open the topic again")
+    readable = set(topic.readable)
+    spans = {number: span for number, span in cursor.spans.items() if number in readable}
+    page = _read_spans(client, topic.name, cursor._replace(spans=spans), search, count, columns)
+    return page._replace(notes=[*leaderless_notes(cursor.spans.keys() - readable), *page.notes])
+
+
+def leaderless_notes(partitions: Collection[int]) -> list[str]:
+    return [f"Without a leader, and not read: {_partitions_text(partitions)}."] if partitions else []
+
+
+def _read_live(
+    client: Client,
+    topic: TopicState,
+    cursor: Cursor,
+    search: Search,
+    count: int,
+    columns: Sequence[Path],
+    *,
+    is_recreated: bool,
+) -> Page:
+    """A partition without a leader keeps its position. Only a list without a search skips records to keep up."""
+    notes = ["The topic was deleted and created again. Its last records may be missing."] if is_recreated else []
+    before = {} if is_recreated else cursor.spans
+    spans, truncated = follow_ends(client, topic.name, before, topic.readable)
+    if truncated:
+        notes.append(f"The log was truncated in {_partitions_text(truncated)}. Some new records may be missing.")
+    cursor = cursor._replace(spans=spans, topic_id=topic.id)
+    if search.matcher is None and cursor.left > count:
+        skipped = pluralize(cursor.left - count, "record")
+        notes.append(f"Up to {skipped} skipped here, because more arrived at once than the list holds.")
+        cursor = cursor._replace(spans=keep_newest(spans, count))
+    page = _read_spans(client, topic.name, cursor, search, count, columns)
+    paused = {number: Span(before[number].at, before[number].at) for number in topic.leaderless if number in before}
+    return Page(page.rows, page.cursor._replace(spans={**page.cursor.spans, **paused}), [*notes, *page.notes])
+
+
+def _read_spans(
+    client: Client, topic: str, cursor: Cursor, search: Search, count: int, columns: Sequence[Path]
+) -> Page:
+    def make_row(number: int, record: Record, batch: RecordBatch) -> Row:
+        return row_of(number, record, columns, is_transactional=batch.is_transactional)
+
+    is_backwards, step = cursor.direction is Direction.BACKWARDS, min(cursor.step, STEP_MAX)
+    merger = Merger(cursor.spans, is_backwards=is_backwards)
     rows: list[Row] = []
     until_s = time.monotonic() + TURN_S
-    while cursor.left and len(rows) < count and time.monotonic() < until_s:
-        found, cursor = _read_step(client, topic, cursor, search, count - len(rows))
-        rows += found
-    return Page(rows, cursor, is_over=not cursor.left and cursor.direction is not Direction.LIVE)
-
-
-def _follow_ends(client: Client, topic: str, cursor: Cursor, kept: int | None) -> Cursor:
-    """Extends the cursor to the partitions' current ends. If records arrive too fast to read, only the newest `kept`
-    remain."""
-    ends = offsets_at(client, [TopicPartition(topic, number) for number in cursor.spans], LATEST)
-    spans = {}
-    for (_, number), end in ends.items():
-        at = min(cursor.spans[number].at, end)  # A recreated topic starts over.
-        spans[number] = Span(at if kept is None else max(at, end - kept), end)
-    return cursor._replace(spans=spans)
-
-
-def _read_step(client: Client, topic: str, cursor: Cursor, search: Search, count: int) -> tuple[list[Row], Cursor]:
-    is_backwards = cursor.direction is Direction.BACKWARDS
-    parts = next_parts(cursor)
-    begun_s = time.monotonic()
-    scanned = scan(client, topic, parts, search, count, keeps_last=is_backwards)
-    took_s = time.monotonic() - begun_s
-    found = {
-        number: PartitionRows(
-            Span(part.end, part.start) if is_backwards else Span(part.start, part.end),
-            scanned[number].rows[::-1] if is_backwards else scanned[number].rows,
-            has_more=not scanned[number].is_whole,
-        )
-        for number, part in parts.items()
-    }
-    rows, positions = merge(found, count, is_backwards=is_backwards)
-    spans = {number: span._replace(at=positions.get(number, span.at)) for number, span in cursor.spans.items()}
-    return rows, Cursor(cursor.direction, spans, next_step(cursor.step, took_s))
-
-
-def next_parts(cursor: Cursor) -> Mapping[int, Part]:
-    """Returns the next range of each partition that has unread offsets."""
-    if cursor.direction is Direction.BACKWARDS:
-        return {
-            number: Part(max(at - cursor.step, limit), at) for number, (at, limit) in cursor.spans.items() if at > limit
-        }
-    return {
-        number: Part(at, min(at + cursor.step, limit)) for number, (at, limit) in cursor.spans.items() if at < limit
-    }
+    with PartitionFetcher(client, topic) as fetcher:
+        while len(rows) < count and (parts := merger.next_parts(step)):
+            begun_s = time.monotonic()
+            scanned = scan(fetcher, parts, search, make_row, count - len(rows), is_backwards=is_backwards)
+            for number, result in scanned.items():
+                merger.add(number, result)
+            rows += merger.take(count - len(rows))
+            adapted = next_step(step, time.monotonic() - begun_s)
+            step = adapted if len(rows) < count else min(step, adapted)
+            if time.monotonic() > until_s:
+                break
+    deleted = f"Up to {pluralize(merger.deleted, 'record')} not shown: deleted while this list was being read."
+    return Page(rows, cursor._replace(spans=merger.spans(), step=step), [deleted] if merger.deleted else [])
 
 
 def next_step(step: int, took_s: float) -> int:
     """Returns how many offsets to read next: more after a quick step, fewer after a slow one."""
     if took_s < QUICK_S:
         return min(step * 2, STEP_MAX)
-    return max(step // 2, 10) if took_s > TURN_S else step
+    return max(step // 2, 2) if took_s > TURN_S else step
 
 
-class PartitionRows(NamedTuple):
-    """The matching rows in one range of a partition."""
-
-    part: Span
-    rows: Sequence[Row]
-    """In the order of reading."""
-    has_more: bool = False
-    """Whether more rows follow `rows`."""
-
-
-def merge(found: Mapping[int, PartitionRows], count: int, *, is_backwards: bool) -> tuple[list[Row], dict[int, int]]:
-    """Merges partitions by timestamp. Returns at most `count` rows, and each partition's next position.
-
-    Within a partition, rows stay in offset order even if their timestamps do not, so that the next page begins where
-    this one ends.
-    """
-    taken = dict.fromkeys(found, 0)
-    rows: list[Row] = []
-    while len(rows) < count:
-        heads = [
-            (each.rows[taken[partition]].timestamp, partition)
-            for partition, each in found.items()
-            if taken[partition] < len(each.rows)
-        ]
-        if not heads:
-            break
-        _, partition = max(heads) if is_backwards else min(heads)
-        rows.append(found[partition].rows[taken[partition]])
-        taken[partition] += 1
-        if found[partition].has_more and taken[partition] == len(found[partition].rows):
-            break  # Its next record might be the next one overall.
-    return rows, {
-        partition: _next(each, taken[partition], is_backwards=is_backwards) for partition, each in found.items()
-    }
-
-
-def _next(found: PartitionRows, taken: int, *, is_backwards: bool) -> int:
-    if taken < len(found.rows):
-        return found.rows[taken].offset + is_backwards
-    if found.has_more:
-        return found.rows[-1].offset + (not is_backwards)
-    return found.part.limit
+def _partitions_text(partitions: Iterable[int]) -> str:
+    numbers = sorted(partitions)
+    more = f" and {len(numbers) - PARTITIONS_NAMED:,} more" if numbers[PARTITIONS_NAMED:] else ""
+    return f"partition {', '.join(map(str, numbers[:PARTITIONS_NAMED]))}{more}"

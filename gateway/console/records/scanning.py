@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
 
-from client.client import Client
-from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
-from client.reader import FetchConfig, Reader
+from gateway.console.records.fetching import PartitionFetcher, reporting_damage
 from gateway.console.records.searching import Search
-from gateway.console.records.shown import Row, row_of
-from protocol.errors import DecodeError, ErrorCode
-from protocol.ids import TopicPartition
+from gateway.console.records.shown import Row
 from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
-FETCH_CONFIG: Final = FetchConfig(max_wait_ms=100, max_bytes=8 << 20, partition_bytes=1 << 20)
-TIMEOUT_S: Final = 8.0
-"""How long a scan may receive nothing before it fails with the cause."""
+MakeRow = Callable[[int, Record, RecordBatch], Row]
 
 
 class Part(NamedTuple):
@@ -31,97 +24,89 @@ class Part(NamedTuple):
 
 class ScanResult(NamedTuple):
     rows: list[Row]
-    """In the order of their offsets."""
-    is_whole: bool
-    """Whether there were no more than these."""
+    """In the order of reading."""
+    next_offset: int
+    """The position after the scanned offsets. Backwards, it is the lowest of them."""
+    timestamp: int | None = None
+    """The time that the scan has reached, if it saw any batch. Unread records lie beyond it."""
+    log_start: int = 0
+    """The log start offset, if retention has deleted a part of the range."""
+    truncated: int = 0
+    """The number of offsets in the range that lie beyond the end of the log."""
 
 
 def scan(
-    client: Client, topic: str, parts: Mapping[int, Part], search: Search, count: int, *, keeps_last: bool
+    fetcher: PartitionFetcher,
+    parts: Mapping[int, Part],
+    search: Search,
+    make_row: MakeRow,
+    count: int,
+    *,
+    is_backwards: bool,
 ) -> dict[int, ScanResult]:
-    """Returns the first `count` matching records of each range or, with `keeps_last`, the last ones.
-
-    Raises ClientError.
-    """
-    rows: dict[int, deque[Row]] = {number: deque() for number in parts}
-    overflowed: set[int] = set()
-
-    def take(number: int, record: Record) -> bool:
-        if len(rows[number]) == count:
-            overflowed.add(number)
-            if not keeps_last:
-                return False
-            rows[number].popleft()
-        rows[number].append(row_of(number, record))
-        return True
-
-    for _ in steps(client, topic, parts, search, take):
-        pass
-    return {number: ScanResult(list(found), number not in overflowed) for number, found in rows.items()}
-
-
-def steps(
-    client: Client, topic: str, parts: Mapping[int, Part], search: Search, take: Callable[[int, Record], bool]
-) -> Iterator[None]:
-    """Calls `take` with the partition and each matching record, and yields periodically.
-
-    A range ends early when `take` wants no more of it. Raises ClientError.
-    """
-    scan = _Scan(topic, parts, search, take)
-    reader = Reader(client, FETCH_CONFIG, on_error=scan.note_error)
-    try:
-        yield from scan.run(reader)
-    finally:
-        reader.close()
+    """Returns the first `count` matching records of each range in the order of reading. Raises ClientError."""
+    scans = {number: _Scan(number, part, search, make_row, count, is_backwards) for number, part in parts.items()}
+    left = set(parts)
+    for number, part in parts.items():
+        fetcher.seek(number, part.start)
+    while left:
+        for fetched in fetcher.next():
+            number = fetched.partition.partition
+            if scans[number].process(fetched, fetcher):
+                left.remove(number)
+                fetcher.drop(number)
+    return {number: each.result() for number, each in scans.items()}
 
 
 class _Scan:
+    """The scan of one range."""
+
     def __init__(
-        self, topic: str, parts: Mapping[int, Part], search: Search, take: Callable[[int, Record], bool]
+        self, number: int, part: Part, search: Search, make_row: MakeRow, count: int, is_backwards: bool
     ) -> None:
-        self._topic = topic
-        self._left = {number: part for number, part in parts.items() if part.start < part.end}
+        self._number = number
+        self._part = part
         self._search = search
-        self._take = take
-        self._last_error = ""
-        """The reader's last retriable error."""
+        self._make_row = make_row
+        self._count = count
+        self._is_backwards = is_backwards
+        self._rows: deque[Row] = deque(maxlen=count)
+        self._timestamp: int | None = None
+        self._log_start = self._truncated = 0
 
-    def note_error(self, text: str) -> None:
-        self._last_error = text
-
-    def run(self, reader: Reader) -> Iterator[None]:
-        reader.add({TopicPartition(self._topic, number): part.start for number, part in self._left.items()})
-        progress_s = time.monotonic()
-        while self._left:
-            fetched = reader.read(0.5)
-            if fetched:
-                progress_s = time.monotonic()
-            elif time.monotonic() - progress_s > TIMEOUT_S:
-                raise UnreachableError(self._last_error or f"{self._topic} has not been read for {TIMEOUT_S:g} s")
-            for each in fetched:
-                if each.partition.partition in self._left and self._is_done_with(each):
-                    del self._left[each.partition.partition]
-                    reader.drop(each.partition)
-                yield
-
-    def _is_done_with(self, fetched: Fetched) -> bool:
-        """Processes fetched records, and returns whether their range is finished."""
-        number = fetched.partition.partition
-        if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            return True  # Its records were deleted a moment ago.
-        if fetched.error_code:
-            raise RefusedError(fetched.error_code, None, "read", topic=self._topic)
-        if fetched.is_at_end:
+    def process(self, fetched: Fetched, fetcher: PartitionFetcher) -> bool:
+        """Returns whether the scan is finished."""
+        if fetched.error_code and (start := fetcher.log_start(self._number)) > fetched.start:
+            self._log_start = start
+            fetcher.seek(self._number, start)
+            return start >= self._part.end
+        if fetched.error_code or fetched.is_at_end:
+            self._truncated = self._part.end - fetched.start
             return True
-        try:
-            is_enough = any(not self._go_through(number, batch, fetched.start) for batch in batches_of(fetched))
-            return is_enough or next_offset(fetched) >= self._left[number].end
-        except DecodeError as error:
-            raise ClientError(f"{fetched.partition}: {error}") from None
+        with reporting_damage(fetched):
+            is_enough = any(self._add_batch(batch, fetched.start) for batch in batches_of(fetched))
+            return is_enough or next_offset(fetched) >= self._part.end
 
-    def _go_through(self, number: int, batch: RecordBatch, start: int) -> bool:
-        """Returns whether more of the part is wanted."""
-        part = self._left[number]
-        if batch.base_offset >= part.end:
-            return False
-        return all(self._take(number, record) for record in self._search.among(batch, start, part.end))
+    def result(self) -> ScanResult:
+        rows = list(reversed(self._rows) if self._is_backwards else self._rows)
+        if len(rows) == self._count:
+            reached, timestamp = rows[-1].offset + (not self._is_backwards), rows[-1].timestamp
+            return ScanResult(rows, reached, timestamp, self._log_start, self._truncated)
+        reached = self._part.start if self._is_backwards else self._part.end
+        return ScanResult(rows, reached, self._timestamp, self._log_start, self._truncated)
+
+    def _add_batch(self, batch: RecordBatch, start: int) -> bool:
+        """Returns whether the scan is finished."""
+        end = self._part.end
+        if batch.base_offset >= end:
+            return True
+        if self._timestamp is None if self._is_backwards else batch.next_offset <= end:
+            self._timestamp = batch.max_timestamp
+        records = self._search.among(batch, start, end)
+        if self._is_backwards:
+            records = deque(records, self._count)
+        for record in records:
+            self._rows.append(self._make_row(self._number, record, batch))
+            if len(self._rows) == self._count and not self._is_backwards:
+                return True
+        return False

@@ -1,4 +1,4 @@
-"""Finds the records of a batch that a search wants. Keys and values with a schema are searched as their JSON.
+"""Finds the records of a batch that a search wants. Records are searched as they are shown, after decoding.
 
 Nearly all batches have no match. They are ruled out as cheaply as possible: by their bytes, then by their columns.
 """
@@ -12,15 +12,16 @@ from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from client.schemas.wire import MAGIC
-from gateway.console.records.decoding import RecordDecoder
-from gateway.console.records.matchers import Expression, Field, Matcher, text_matcher
+from gateway.console.records.conditions import parse_conditions
+from gateway.console.records.formatting import RecordFormatter
+from gateway.console.records.matchers import Expression, Matcher, text_matcher
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.record import Header, RawRecord, Record
 from protocol.records.walk import decode_records
 
 TEXT_MAX: Final = 1000
 PARTS: Final = ("value", "key", "headers")
-_MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": Expression, "field": Field}
+_MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": Expression, "field": parse_conditions}
 _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
 
 
@@ -28,7 +29,8 @@ class Search(NamedTuple):
     matcher: Matcher | None = None
     """None matches all records."""
     parts: tuple[str, ...] = PARTS
-    decoding: RecordDecoder | None = None
+    formatter: RecordFormatter | None = None
+    """None leaves records as they are stored."""
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
         """Returns the matching records from the offset `start` to below `end`."""
@@ -36,19 +38,21 @@ class Search(NamedTuple):
         if matcher is not None and batch.magic == CURRENT_MAGIC and not self._may_be_in(matcher, batch):
             return ()
         records: Iterable[Record] = (each for each in batch.records() if start <= each.offset < end)
-        if self.decoding is not None:
-            records = map(self.decoding.decoded, records)
+        if self.formatter is not None:
+            records = map(self.formatter.format, records)
         if matcher is None:
             return records
         return (each for each in records if self._has_match(matcher, [(0, 0, each.key, each.value, each.headers)]))
 
     def _may_be_in(self, matcher: Matcher, batch: RecordBatch) -> bool:
+        if self.formatter is not None and any(self.formatter.formats):
+            return True
         payload = bytes(batch.payload())
         is_possible = matcher.may_be_in(payload)
-        if not is_possible and self.decoding is None:
+        if not is_possible and self.formatter is None:
             return False
         records = decode_records(payload, max(batch.records_count, 0))
-        if self.decoding is not None and _may_have_schemas(records):
+        if self.formatter is not None and _may_have_schemas(records):
             return True
         return is_possible and self._has_match(matcher, records)
 

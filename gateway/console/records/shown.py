@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 import msgspec
 
-from client.escaping import escape, escape_lines
+from client.escaping import escape
 from gateway.console.records.decoding import Json
+from gateway.console.records.formatting import Formatted
+from gateway.console.records.json_paths import Path, text_at
 from protocol.records.record import Record
 
 CUT: Final = 400
@@ -25,6 +28,9 @@ class Row(NamedTuple):
     key: Preview
     value: Preview
     headers: int
+    cells: Sequence[Preview | None] = ()
+    """The value's JSON fields that the user chose as columns; None where a field is missing."""
+    is_transactional: bool = False
 
 
 class Preview(NamedTuple):
@@ -37,9 +43,16 @@ class Preview(NamedTuple):
     is_cut: bool = False
     schema_id: int | None = None
     schema_type: str = ""
+    format: str = ""
+    """The format that the user chose."""
+    problem: str = ""
+    """Why the data is not in that format."""
+    integer: int | None = None
+    """The number, if binary data looks like one from Kafka's IntegerSerializer or LongSerializer."""
 
 
-def row_of(partition: int, record: Record) -> Row:
+def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
+    cells = [text_at(record.value, path) for path in columns]
     return Row(
         partition,
         record.offset,
@@ -47,11 +60,13 @@ def row_of(partition: int, record: Record) -> Row:
         shown(record.key, CUT),
         shown(record.value, CUT),
         len(record.headers),
+        [None if text is None else shown(text.encode(), CUT) for text in cells],
+        is_transactional,
     )
 
 
 def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False) -> Preview:
-    """Formats data for display. With `is_spread`, JSON is pretty-printed."""
+    """Formats data for display. With `is_spread`, text keeps its lines and JSON is pretty-printed."""
     if data is None:
         return Preview("null", "null", 0)
     if not data:
@@ -59,16 +74,30 @@ def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False
     if isinstance(data, Json):
         found = shown(bytes(data), limit, is_spread=is_spread)
         return found._replace(size=len(data.stored), schema_id=data.schema_id, schema_type=data.schema_type)
+    if isinstance(data, Formatted):
+        found = shown(bytes(data), limit, is_spread=is_spread)
+        return found._replace(size=len(data.stored), format=data.format, problem=data.problem)
     beginning, is_cut = data[:limit], len(data) > limit
     text = _text(beginning, is_cut=is_cut)
     if text is None:
-        return Preview("binary", _hex_dump(beginning) if is_spread else _escape(beginning), len(data), is_cut)
+        text = _hex_dump(beginning) if is_spread else _escape(beginning)
+        return Preview("binary", text, len(data), is_cut, integer=_integer(data))
     if is_spread and not is_cut and text[:1] in ("{", "["):
         try:
-            return Preview("json", escape_lines(msgspec.json.format(text, indent=2)), len(data))
+            return Preview("json", _escape_layout(msgspec.json.format(text, indent=2)), len(data))
         except (msgspec.DecodeError, RecursionError):
             pass
-    return Preview("text", escape_lines(text) if is_spread else escape(text), len(data), is_cut)
+    return Preview("text", _escape_layout(text) if is_spread else escape(text), len(data), is_cut)
+
+
+def _integer(data: bytes) -> int | None:
+    """Numbers differ in their last bytes, which a narrow column would cut off."""
+    return int.from_bytes(data, signed=True) if len(data) in (4, 8) and data[0] in (0, 0xFF) else None
+
+
+def _escape_layout(text: str) -> str:
+    """Escapes control characters except for line breaks and tabs, which give a stack trace its layout."""
+    return "\n".join("\t".join(map(escape, line.split("\t"))) for line in text.split("\n"))
 
 
 def _text(data: bytes, *, is_cut: bool) -> str | None:

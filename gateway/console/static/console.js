@@ -8,35 +8,25 @@ const NO_ANSWER = "The console does not answer.";
 const $ = (selector, within = document) => within.querySelector(selector);
 const $$ = (selector, within = document) => [...within.querySelectorAll(selector)];
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
+const ROOT = $(".brand").pathname; // It is not "/" under a base path.
 
-async function pageAt(address, signal) {
-  const answer = await fetch(address, { signal, headers: { accept: "text/html" } });
-  if (answer.status === 401 || new URL(answer.url).pathname === "/login") location.reload(); // The login has ended.
-  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+// With `form`, its fields are posted.
+async function pageAt(address, signal, form) {
+  const post = form && { method: "POST", body: new URLSearchParams(new FormData(form)) };
+  const answer = await fetch(address, { signal, headers: { accept: "text/html" }, ...post });
+  if (answer.status === 401 || new URL(answer.url).pathname === `${ROOT}login`) location.reload(); // The login has ended.
+  const text = await answer.text();
+  const page = new DOMParser().parseFromString(text, "text/html");
+  if (!$("main", page)) {
+    const cause = answer.headers.get("content-type")?.startsWith("text/plain") ? text : NO_ANSWER;
+    page.body.replaceChildren(Object.assign(problem(`${cause} (HTTP status ${answer.status})`), { role: "alert" }));
+  }
   showTimes(page);
   return page;
 }
 
 const problemIn = (page) => $(".problem[role=alert]", page)?.textContent ?? NO_ANSWER;
 const problem = (text) => Object.assign(document.createElement("p"), { className: "problem", textContent: text });
-
-// Times are shown in the browser's time zone.
-
-const two = (number) => String(number).padStart(2, "0");
-const clockOf = (when) => `${two(when.getHours())}:${two(when.getMinutes())}:${two(when.getSeconds())}`;
-
-function showTimes(within) {
-  for (const time of $$("time[data-ms]", within)) {
-    const when = new Date(Number(time.dataset.ms));
-    if (Number.isNaN(when.getTime())) continue;
-    const isToday = when.toDateString() === new Date().toDateString();
-    const date = isToday ? "" : `${when.getFullYear()}-${two(when.getMonth() + 1)}-${two(when.getDate())} `;
-    const exact = time.closest("#records, #record") ? `.${String(when.getMilliseconds()).padStart(3, "0")}` : "";
-    time.title = time.dateTime;
-    time.textContent = date + clockOf(when) + exact;
-    time.classList.toggle("today", isToday);
-  }
-}
 
 // Parts that change by themselves.
 
@@ -122,8 +112,8 @@ function showFields(form) {
 
 // Keeps URLs short: no empty fields, and a zone only with a time.
 function addressOf(form) {
+  $$("[data-zone]", form).forEach(setZone);
   const fields = new FormData(form);
-  if (!["from", "to"].some((name) => fields.get(name) === "time")) fields.delete("zone");
   const query = new URLSearchParams([...fields].filter(([, value]) => value)).toString();
   return location.pathname + (query && `?${query}`);
 }
@@ -183,21 +173,18 @@ function switchTheme() {
   const theme = (document.documentElement.dataset.theme ?? usual) === "dark" ? "light" : "dark";
   document.documentElement.dataset.theme = theme;
   // A user who switches back follows the system again.
-  document.cookie = `barnabas-theme=${theme}; path=/; samesite=lax; max-age=${theme === usual ? 0 : 31536000}`;
+  document.cookie = `barnabas-theme=${theme}; path=${ROOT.slice(0, -1) || "/"}; samesite=lax; max-age=${theme === usual ? 0 : 31536000}`;
 }
 
 document.addEventListener("click", ({ target }) => {
   if (target.matches("[data-copy]")) copy(target);
   else if (target.matches("[data-theme-switch]")) switchTheme();
+  else if (target.closest("[data-zone-switch]")) switchZone();
   else if (target.matches("[data-keys]")) $("#keys").showModal();
 });
 
-const minutes = -new Date().getTimezoneOffset();
-const zone = `${minutes < 0 ? "-" : "+"}${two(Math.floor(Math.abs(minutes) / 60))}:${two(Math.abs(minutes) % 60)}`;
-for (const field of $$("[data-zone]")) field.value ||= zone;
 addEventListener("pageshow", () => $$("form").forEach(showFields)); // The browser has put typed values back by then.
 $$("form").forEach(showFields);
-showTimes(document);
 $(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
 $$("[data-load]").forEach(keepLoaded);
 keepLive();

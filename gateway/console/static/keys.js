@@ -4,7 +4,7 @@
 let isAfterG = false;
 
 function moveBy(step) {
-  const links = $$("main tbody > tr:not(.opened)").map((row) => $("a", row)).filter((each) => each?.offsetParent);
+  const links = $$("main tbody > tr:not(.opened, .gap)").map((row) => $("a", row)).filter((each) => each?.offsetParent);
   const at = links.findIndex((each) => each.closest("tr").contains(document.activeElement));
   links[Math.max(0, Math.min(at + step, links.length - 1))]?.focus();
 }

@@ -1,4 +1,5 @@
 // The list of records: rows that open, further pages, searches that continue automatically, and live records.
+// `data-way` marks the link or button of the next page. It is followed at once if its value is live, search or empty.
 "use strict";
 
 const LIVE_ROWS_MAX = 500;
@@ -8,28 +9,30 @@ const FOLLOW_MS = 700;
 let following = null;
 
 async function more(link) {
-  const { way } = link.dataset;
+  let { way } = link.dataset;
   const body = $("#records tbody");
   const until = body.rows.length + SEARCH_ROWS;
   following?.abort();
   const { signal } = (following = new AbortController());
-  try {
-    while (link) {
-      if (way) showStop(true);
-      if (way === "live") await pause(FOLLOW_MS);
-      signal.throwIfAborted();
-      // New rows would push away the record that the user is reading.
-      if (way === "live" && (document.hidden || $(".opened", body))) continue;
-      const page = await pageAt(link.href, signal);
-      if (!$("#more", page)) throw new Error(problemIn(page));
+  while (link) {
+    if (way) showStop(true);
+    if (way === "live") await pause(FOLLOW_MS);
+    if (signal.aborted) return;
+    // New rows would push away the record that the user is reading.
+    if (way === "live" && (document.hidden || $(".opened", body))) continue;
+    const page = await pageAt(link.form?.action ?? link.href, signal, link.form).catch(() => null);
+    if (signal.aborted) return;
+    if (page && $("#more", page)) {
       addRows(body, $$("#records tbody tr", page), way === "live");
       link = renewMore($("#more", page));
+      way = link?.dataset.way;
       if (!way || (way === "search" && body.rows.length >= until)) break;
+    } else {
+      // The link keeps the position, so Live misses nothing while a broker or the console restarts.
+      $("#more [role=alert]")?.remove();
+      $("#more").append(Object.assign(problem(page ? problemIn(page) : NO_ANSWER), { role: "alert" }));
+      if (way !== "live") break;
     }
-  } catch (error) {
-    if (signal.aborted) return;
-    $("#more .problem")?.remove();
-    $("#more").prepend(problem(error instanceof TypeError ? NO_ANSWER : error.message));
   }
   showStop(false);
 }
@@ -37,7 +40,9 @@ async function more(link) {
 function addRows(body, rows, isLive) {
   if (isLive) body.prepend(...rows.reverse());
   else body.append(...rows);
-  while (isLive && body.rows.length > LIVE_ROWS_MAX) body.lastElementChild.remove();
+  // The note below the oldest record stays, because it is about the records before that one.
+  const excess = isLive && $$(":scope > tr:not(.gap, .opened)", body)[LIVE_ROWS_MAX];
+  while (excess?.isConnected) body.lastElementChild.remove();
   fitTimes();
 }
 
@@ -78,7 +83,7 @@ async function toggle(row) {
 document.addEventListener("click", (event) => {
   const { target } = event;
   if (event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
-  const row = target.closest("#records > tbody > tr:not(.opened)");
+  const row = target.closest("#records > tbody > tr:not(.opened, .gap)");
   if (target.matches("#stop")) {
     following.abort();
     showStop(false);
@@ -93,5 +98,6 @@ document.addEventListener("click", (event) => {
 
 if ($("#records")) {
   fitTimes();
+  addEventListener("zonechange", fitTimes);
   if ($("#more [data-way]")?.dataset.way) more($("#more [data-way]"));
 }

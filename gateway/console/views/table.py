@@ -14,13 +14,15 @@ class View(NamedTuple):
     template: str
     get_context: Callable[[RequestContext], Mapping[str, Any]]
     """Returns the values of the template. Raises ClientError."""
+    accepts_post: bool = False
+    """For parameters that are too long for a URL. The page still changes nothing."""
 
 
 VIEWS: Final = (
     View("/", "overview.html", overview.overview),
     View("/findings", "findings.html", overview.findings),
     View("/topics", "topics/list.html", topics.all_topics),
-    View("/topics/{topic}", "topics/records.html", records.records),
+    View("/topics/{topic}", "topics/records.html", records.records, accepts_post=True),
     View("/topics/{topic}/partitions", "topics/partitions.html", topics.partitions),
     View("/topics/{topic}/settings", "topics/settings.html", topics.settings),
     View("/topics/{topic}/groups", "topics/readers.html", topics.with_readers),

@@ -99,6 +99,7 @@ USED_BY_CONFIG = {
     "log.roll.hours",
     "log.roll.jitter.hours",
     "authorizer.class.name",
+    "console.base.path",
     "console.host",
     "console.port",
     "gateway.host",

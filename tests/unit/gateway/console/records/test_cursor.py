@@ -15,7 +15,7 @@ def test_what_is_done_is_left_out() -> None:
 
 
 def test_a_live_one_keeps_all_partitions() -> None:
-    cursor = Cursor(Direction.LIVE, {0: Span(5, 5)})
+    cursor = Cursor(Direction.LIVE, {0: Span(5, 5)}, topic_id="0f" * 16)
     assert parse_cursor(str(cursor)) == cursor
 
 

@@ -63,7 +63,58 @@ def test_what_is_no_json_has_no_fields(value: bytes | None) -> None:
     assert not finds("total>1", Record(0, 0, None, value), "field")
 
 
-@pytest.mark.parametrize("condition", ["total", "=1", "total>many", "total>nan"])
+@pytest.mark.parametrize(
+    ("condition", "is_found"),
+    [
+        ("total>12 && customer.city=Berlin", True),
+        ("total>13&&customer.city=Berlin", False),
+        ("total>12 && customer.city=Oslo", False),
+        ("total>13 || customer.city='Berlin'", True),
+        ("paid=true || total>13 && paid=false", True),
+        ("(paid=true || total>13) && paid=false", False),
+        ('(customer={"city": "Berlin"}) && (items[0].count=3)', True),
+        ("items[0].count>=3", True),
+        ("items[1].count>=3", False),
+        ("items[*].count=3", True),
+        ('$["customer"]["city"]=Berlin', True),
+        ('customer.city="Berlin && Oslo"', False),
+    ],
+)
+def test_conditions_combine(condition: str, is_found: bool) -> None:
+    assert finds(condition, Record(0, 0, None, ORDER), "field") is is_found
+
+
+@pytest.mark.parametrize(
+    ("value", "condition", "is_found"),
+    [
+        ('"150.00"', "a>100", True),
+        ('"50.00"', "a>100", False),
+        ('"150.00"', "a=150", True),
+        ('"150.00"', 'a="150"', False),
+        ('"-9007199254740993"', "a<-9007199254740992", True),
+        ("12345678901234567.89", "a>12345678901234567.88", True),
+        ("0.1", "a=0.10", True),
+        ('"01234"', "a=1234", False),
+        ('"01234"', "a=01234", True),
+        ('"1234"', "a=01234", False),
+        ('"NaN"', "a>1", False),
+        ("true", "a=1", False),
+        ('"New York (NY)"', "a=New York (NY)", True),
+        ('"YQ=="', "a=YQ==", True),
+    ],
+)
+def test_numbers_are_compared_exactly_even_in_strings(value: str, condition: str, is_found: bool) -> None:
+    assert finds(condition, Record(0, 0, None, f'{{"a": {value}}}'.encode()), "field") is is_found
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        *("total", "=1", "total>many", "total>nan", "a=1 and b=2", "a=1 OR 2", "a=1 & b=2", "a=1, b=2", "a=1 b=2"),
+        *("a=>1", "a<>1", "a===1", "a=~x", "a=Ber*", "1<a<5", "a=1 &&", "&& a=1", "(a=1", "a=1)", "!a=1", "not a=1"),
+        *("a[-1]=1", "a[0=1", "a..b=1", "len(a)>1", 'a="x', 'a="x" b', r'a="\d"', "a={", "(" * 20 + "a=1" + ")" * 20),
+    ],
+)
 def test_a_condition_that_is_none_is_explained(condition: str) -> None:
     with pytest.raises(ClientError):
         search_of(condition, "field")

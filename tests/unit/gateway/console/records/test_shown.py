@@ -14,7 +14,9 @@ from gateway.console.records.shown import Preview, shown
         (b"", Preview("nothing", "empty", 0)),
         (b"a\nb", Preview("text", r"a\nb", 3)),
         (b"\x1b[2J", Preview("text", r"\x1b[2J", 4)),
-        (b"\x00\x00\x00\x00\x05abc", Preview("binary", r"\x00\x00\x00\x00\x05abc", 8)),
+        (b"\x00\x00\x00\x00\x05abcd", Preview("binary", r"\x00\x00\x00\x00\x05abcd", 9)),
+        (b"\x00\x00\x04\xd2", Preview("binary", r"\x00\x00\x04\xd2", 4, integer=1234)),
+        (b"\xff" * 8, Preview("binary", r"\xff" * 8, 8, integer=-1)),
         (b"\xff\xfe", Preview("binary", r"\xff\xfe", 2)),
     ],
 )

@@ -1,0 +1,197 @@
+"""The search by JSON fields: `customer.city=Berlin && (total>10 || items[0].qty>=2)`. Pure.
+
+An expression that could mean two things is refused, because a wrong guess would find nothing without saying so. Numbers
+are compared exactly. A string that holds a number counts as one, since Avro decimals and Protobuf's 64-bit integers are
+strings in JSON.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Iterable, Sequence
+from decimal import Decimal
+from itertools import takewhile
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from client.errors import ClientError
+from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, Path, parse_path, parse_string, values_at
+from gateway.console.records.matchers import Matcher
+
+DEPTH_MAX: Final = 8
+"""The most nested parentheses, and the most steps of a path that get a typed decoder."""
+_ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_SIGN: Final = re.compile(r"!=|<=|>=|==?|<|>")
+_QUOTED: Final = re.compile(rf"{STRING}|'[^']*'")
+_JSON_TOKEN: Final = re.compile(rf"{STRING}|[][{{}}]")
+_BARE: Final = re.compile(r"(?:(?!&&|\|\|).)*", re.DOTALL)
+_BARE_IN_PARENTHESES: Final = re.compile(r"(?:(?!&&|\|\|)[^)])*")
+_AMBIGUOUS: Final = re.compile(r"""^[=<>!~*"'(]|\*$|[\s&|,;].*[=<>]|\s(?:and|or|&|\|)(?:\s|$)""", re.I | re.DOTALL)
+_TYPED_NUMBER: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,9})?", re.ASCII)
+_EXACT: Final = msgspec.json.Decoder(float_hook=Decimal)
+_CANONICAL: Final = msgspec.json.Encoder(decimal_format="number", order="sorted")
+
+
+class Combination(NamedTuple):
+    combine: Callable[[Iterable[bool]], bool]
+    """`all` or `any`."""
+    operands: Sequence[Matcher]
+
+    def may_be_in(self, payload: bytes) -> bool:
+        return self.combine(each.may_be_in(payload) for each in self.operands)
+
+    def matches(self, data: bytes) -> bool:
+        return self.combine(each.matches(data) for each in self.operands)
+
+
+class Condition:
+    """Compares one field with a value. It never matches a record that lacks the field."""
+
+    def __init__(self, path: Path, sign: str, wanted: str, *, is_quoted: bool) -> None:
+        self._wanted, self._is_negated, self._order = wanted, sign == "!=", _ORDERS.get(sign)
+        self._number: Decimal | int | None = None
+        if not is_quoted and _TYPED_NUMBER.fullmatch(wanted):
+            self._number = int(wanted) if wanted.isdecimal() else Decimal(wanted)
+        if self._order is not None and self._number is None:
+            raise ClientError(f"{wanted!r} is not a number, and {sign} compares numbers")
+        self._takes_strings = self._order is not None or NUMBER.fullmatch(wanted) is not None
+        self._json = None if is_quoted else _canonical(wanted)
+        self._decode, self._pick, self._rest = _field_decoder(path)
+        is_literal = sign in ("=", "==") and self._number is None
+        needed = [wanted] * is_literal + [name for name in path if name and not name.isdecimal()][-1:]
+        self._needed = [each.encode() for each in needed if _is_plain(each)]
+
+    def may_be_in(self, payload: bytes) -> bool:
+        return all(each in payload for each in self._needed)
+
+    def matches(self, data: bytes) -> bool:
+        try:
+            found = self._pick(self._decode(data))
+            return any(map(self._accepts, values_at(found, self._rest))) if self._rest else self._accepts(found)
+        except NOT_JSON:
+            return False
+
+    def _accepts(self, found: Any) -> bool:
+        if type(found) is str and self._number is not None and self._takes_strings and NUMBER.fullmatch(found):
+            found = Decimal(found)
+        is_number = type(found) in (int, Decimal)
+        if self._order is not None:
+            return is_number and self._order(found, self._number)
+        if is_number or type(found) is str:
+            return bool(found == (self._number if is_number else self._wanted)) != self._is_negated
+        return (_CANONICAL.encode(found) == self._json) != self._is_negated
+
+
+def parse_conditions(text: str) -> Matcher:
+    """`&&` binds more tightly than `||`. Raises ClientError."""
+    return _Parser(text).parse()
+
+
+class _Parser:
+    def __init__(self, text: str) -> None:
+        self._rest = text.strip()
+        self._depth = 0
+
+    def parse(self) -> Matcher:
+        matcher = self._alternatives()
+        if self._rest:
+            raise ClientError(f"{self._rest!r} is not understood: join conditions with && or ||")
+        return matcher
+
+    def _alternatives(self) -> Matcher:
+        return self._joined("||", any, lambda: self._joined("&&", all, self._operand))
+
+    def _joined(self, sign: str, combine: Callable[[Iterable[bool]], bool], operand: Callable[[], Matcher]) -> Matcher:
+        operands = [operand()]
+        while self._skip(sign):
+            operands.append(operand())
+        return Combination(combine, operands) if operands[1:] else operands[0]
+
+    def _operand(self) -> Matcher:
+        if not self._skip("("):
+            return self._condition()
+        self._depth += 1
+        if self._depth > DEPTH_MAX:
+            raise ClientError(f"A search can have {DEPTH_MAX} levels of parentheses")
+        matcher = self._alternatives()
+        if not self._skip(")"):
+            raise ClientError(f"A ) is missing {f'before {self._rest!r}' if self._rest else 'at the end'}")
+        self._depth -= 1
+        return matcher
+
+    def _condition(self) -> Condition:
+        text = self._rest
+        path, sign = self._take(PATH), self._take(_SIGN)
+        if not path or not sign:
+            what = f"{text!r} names no field and comparison" if text else "A condition is missing at the end"
+            raise ClientError(f"{what}: write it as customer.city=Berlin, or items[0].qty>10")
+        if {"not", "and", "or"} & {*path.lower().split()[:-1]} and '"' not in path:
+            raise ClientError(f'{path!r} is not understood: write &&, || or !=, or a field\'s name as ["{path}"]')
+        if quoted := self._take(_QUOTED):
+            wanted = parse_string(quoted) if quoted[0] == '"' else quoted[1:-1]
+        else:
+            wanted = self._container() if self._rest.startswith(("{", "[")) else self._bare_value()
+        return Condition(parse_path(path), sign, wanted, is_quoted=bool(quoted))
+
+    def _container(self) -> str:
+        depth, end = 0, len(self._rest)
+        for token in _JSON_TOKEN.finditer(self._rest):
+            depth += (token[0] in "[{") - (token[0] in "]}")
+            if not depth:
+                end = token.end()
+                break
+        text = self._rest[:end]
+        if _canonical(text) is None:
+            raise ClientError(f"{text!r} is not JSON: put it in quotes if it is a text")
+        self._skip(text)
+        return text
+
+    def _bare_value(self) -> str:
+        text = self._take(_BARE_IN_PARENTHESES if self._depth else _BARE).strip()
+        if _AMBIGUOUS.search(text) or text.count("(") != text.count(")"):
+            raise ClientError(
+                f"{text!r} is not understood: put it in quotes if it is a text. Conditions use =, !=, <, <=, > or >=, "
+                "and are joined with && or ||"
+            )
+        return text
+
+    def _take(self, pattern: re.Pattern[str]) -> str:
+        found = pattern.match(self._rest)
+        text = found[0] if found else ""
+        self._skip(text)
+        return text
+
+    def _skip(self, text: str) -> bool:
+        is_next = self._rest.startswith(text)
+        self._rest = self._rest.removeprefix(text).lstrip()
+        return is_next
+
+
+def _canonical(text: str) -> bytes | None:
+    try:
+        return _CANONICAL.encode(_EXACT.decode(text))
+    except NOT_JSON:
+        return None
+
+
+def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], Path]:
+    """Returns a decoder that skips all fields beside the path's first names, a function that takes the value of these
+    from its result, and the rest of the path."""
+    names = list(takewhile(lambda name: name and _is_plain(name) and not name.isdecimal(), path[:DEPTH_MAX]))
+    kind: Any = Any
+    for name in reversed(names):
+        kind = msgspec.defstruct("Step", [("on", kind)], rename={"on": name}, gc=False)
+    pick = operator.attrgetter(".".join(["on"] * len(names))) if names else lambda value: value
+    return msgspec.json.Decoder(kind, float_hook=Decimal).decode, pick, path[len(names) :]
+
+
+def _is_plain(text: str) -> bool:
+    """Returns whether JSON encodes a text without escapes."""
+    return text.isascii() and text.replace("_", "a").replace("-", "a").replace(" ", "a").isalnum()

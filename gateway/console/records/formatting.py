@@ -1,0 +1,84 @@
+"""Decodes keys, values and headers in the formats that the user chose, and the other parts by their schemas."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+import msgspec
+
+from admin import formats
+from client.schemas.wire import schema_id_in
+from gateway.console.records.decoding import RecordDecoder
+from protocol.records.record import Record
+
+PARAMETERS: Final = ("key_format", "value_format", "header_format")
+"""The query parameters, in the order of `Formats`."""
+_INNER_KEYS: Final = ("int32", "int64", "uuid")
+
+
+class Formats(NamedTuple):
+    """Names of `admin.formats`. An empty one means the schema if there is one, and the stored bytes otherwise."""
+
+    key: str = ""
+    value: str = ""
+    headers: str = ""
+
+
+class Formatted(bytes):
+    """The text of a key, a value or a header in a format. It takes the place of the stored bytes in a record."""
+
+    format: str
+    stored: bytes
+    problem: str = ""
+    """Why the data is not in the format. It is then unchanged."""
+
+
+class RecordFormatter:
+    def __init__(self, decoder: RecordDecoder | None, chosen: Formats) -> None:
+        """Raises FormatError for an unknown format."""
+        for name in filter(None, chosen):
+            formats.check_name(name)
+        self._decoder = decoder
+        self.formats = chosen
+        self.undecoded: Record | None = None
+        """The last record whose value names a schema and could not be decoded."""
+
+    def format(self, record: Record) -> Record:
+        """Decodes the record in place and returns it."""
+        key, value, chosen = record.key, record.value, self.formats
+        if self._decoder is not None and not (chosen.key and chosen.value):
+            self._decoder.decoded(record)
+        if chosen.key:
+            record.key = _formatted(chosen.key, key)
+        if chosen.value:
+            record.value = _formatted(chosen.value, value, key)
+        elif record.value is value and schema_id_in(value) is not None:
+            self.undecoded = record
+        if chosen.headers:
+            record.headers = [(name, _formatted(chosen.headers, data)) for name, data in record.headers]
+        return record
+
+
+def menu(part: str, chosen: str) -> list[tuple[str, str]]:
+    """Returns the names and titles of the formats that suit `key`, `value` or `header`, and the chosen one."""
+    titles = {"": "Automatic"}
+    for name, each in formats.FORMATS.items():
+        if part == "key" or not (each.is_windowed or (each.needs_key and part == "header")):
+            titles[name] = each.title
+            if each.is_windowed:
+                titles |= {f"{name}:{inner}": f"{each.title}, {inner} key" for inner in _INNER_KEYS}
+    titles.setdefault(chosen, chosen)
+    return list(titles.items())
+
+
+def _formatted(name: str, data: bytes | None, key: bytes | None = None) -> bytes | None:
+    if data is None:
+        return None
+    try:
+        value = formats.decode(name, data, key=key)
+        result = Formatted(value.encode() if isinstance(value, str) else msgspec.json.encode(value))
+    except formats.FormatError as error:
+        result = Formatted(data)
+        result.problem = str(error)
+    result.format, result.stored = name, data
+    return result

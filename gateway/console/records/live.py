@@ -1,0 +1,42 @@
+"""Moves the cursor of Live to the current ends of a topic's partitions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from client.client import Client
+from client.offsets import EARLIEST, LATEST, offsets_at
+from gateway.console.records.cursor import Span
+from protocol.ids import TopicPartition
+
+NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
+"""A partition that has had no leader since Live began. It starts at its end."""
+
+
+def follow_ends(
+    client: Client, topic: str, spans: Mapping[int, Span], partitions: Collection[int]
+) -> tuple[dict[int, Span], list[int]]:
+    """Returns the unread ranges of `partitions`, and the partitions whose log was truncated below their position.
+
+    A new partition is read from its start."""
+    wanted = [TopicPartition(topic, number) for number in partitions]
+    starts = offsets_at(client, [each for each in wanted if each.partition not in spans], EARLIEST)
+    followed, truncated = {}, []
+    for partition, end in offsets_at(client, wanted, LATEST).items():
+        number = partition.partition
+        at = starts[partition] if partition in starts else spans[number].at
+        if end < at < NOT_STARTED.at:
+            truncated.append(number)
+        followed[number] = Span(min(at, end), end)
+    return followed, sorted(truncated)
+
+
+def keep_newest(spans: Mapping[int, Span], count: int) -> dict[int, Span]:
+    """Shortens the ranges to `count` offsets in all. Quiet partitions keep theirs, and busy ones share the rest."""
+    kept = {}
+    by_length = sorted(spans.items(), key=lambda item: item[1].limit - item[1].at)
+    for place, (number, (at, limit)) in enumerate(by_length):
+        length = min(limit - at, count // (len(spans) - place))
+        kept[number], count = Span(limit - length, limit), count - length
+    return kept

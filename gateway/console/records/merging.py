@@ -1,0 +1,77 @@
+"""Merges the scanned ranges of partitions into one list, ordered by timestamp. Pure.
+
+A row waits until every other partition has been scanned up to its time, so a quiet partition cannot overtake a busy
+one. Within a partition, rows stay in offset order even if their timestamps do not, so that the next page begins where
+this one ends.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from collections import deque
+from collections.abc import Mapping
+
+from gateway.console.records.cursor import Span
+from gateway.console.records.scanning import Part, ScanResult
+from gateway.console.records.shown import Row
+
+
+class Merger:
+    def __init__(self, spans: Mapping[int, Span], *, is_backwards: bool) -> None:
+        self._is_backwards = is_backwards
+        self._unscanned = dict(spans)
+        self._waiting: dict[int, deque[Row]] = {number: deque() for number in spans}
+        self._reached: dict[int, int] = {}
+        """The timestamp up to which each partition has been scanned."""
+        self.deleted = 0
+        """The number of offsets that retention or a truncation removed before they were read."""
+
+    def next_parts(self, step: int) -> dict[int, Part]:
+        """Returns the next range of each partition that has unscanned offsets and no waiting rows."""
+        return {
+            number: Part(max(at - step, limit), at) if self._is_backwards else Part(at, min(at + step, limit))
+            for number, (at, limit) in self._unscanned.items()
+            if (at > limit if self._is_backwards else at < limit) and not self._waiting[number]
+        }
+
+    def add(self, number: int, result: ScanResult) -> None:
+        at, limit = self._unscanned[number]
+        log_start = min(result.log_start, max(at, limit))
+        self.deleted += max(log_start - min(at, limit), 0) + result.truncated
+        self._unscanned[number] = Span(max(result.next_offset, log_start), max(limit, log_start))
+        self._waiting[number].extend(result.rows)
+        if result.timestamp is not None:
+            self._reached[number] = result.timestamp
+
+    def take(self, count: int) -> list[Row]:
+        """Removes and returns at most `count` rows whose place in the list is certain."""
+        heads = [head for number in self._waiting if (head := self._head(number))]
+        heapq.heapify(heads)
+        rows: list[Row] = []
+        while heads and len(rows) < count:
+            _, needs_scan, _, number = heapq.heappop(heads)
+            if needs_scan:
+                break
+            rows.append(self._waiting[number].popleft())
+            if head := self._head(number):
+                heapq.heappush(heads, head)
+        return rows
+
+    def spans(self) -> dict[int, Span]:
+        """Returns the unread ranges. They include the waiting rows, which the next page scans again."""
+        spans = {}
+        for number, (scanned, limit) in self._unscanned.items():
+            at = rows[0].offset + self._is_backwards if (rows := self._waiting[number]) else scanned
+            spans[number] = Span(at, min(at, limit) if self._is_backwards else max(at, limit))
+        return spans
+
+    def _head(self, number: int) -> tuple[float, bool, int, int] | None:
+        """Returns the sort key of a partition's next row, or of the earliest place where that row could belong."""
+        sign = -1 if self._is_backwards else 1
+        if rows := self._waiting[number]:
+            return sign * rows[0].timestamp, False, sign * number, number
+        at, limit = self._unscanned[number]
+        if sign * at >= sign * limit:
+            return None
+        return sign * self._reached[number] if number in self._reached else -math.inf, True, sign * number, number

@@ -1,0 +1,57 @@
+"""Finds out which records of a page a consumer with read_committed does not get.
+
+Brokers name aborted transactions only in a read_committed fetch, so the transactional records are fetched again.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from typing import Final
+
+from client.client import Client
+from client.fetched import Fetched, batches_of, next_offset
+from gateway.console.records.fetching import SingleFetcher, reporting_damage
+from protocol.records.batch import RecordBatch, iter_batches
+
+FETCH_BYTES: Final = 256 << 10
+ABORTED: Final = "aborted"
+PENDING: Final = "pending"
+"""At or after the last stable offset, where brokers do not report a transaction's outcome yet."""
+
+
+def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -> dict[tuple[int, int], str]:
+    """Returns ABORTED or PENDING by partition and offset. Other records have no entry. Raises ClientError."""
+    wanted: dict[int, deque[int]] = {}
+    for number, offset in sorted(positions):
+        wanted.setdefault(number, deque()).append(offset)
+    marks: dict[tuple[int, int], str] = {}
+    fetcher = SingleFetcher(client, topic, FETCH_BYTES, is_committed=True)
+    for number, offsets in wanted.items():
+        while offsets:
+            fetched = fetcher.fetch(number, offsets[0])
+            with reporting_damage(fetched):
+                marks |= {(number, offset): mark for offset, mark in _take_marks(fetched, offsets).items()}
+    return marks
+
+
+def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
+    """Removes the offsets that the fetch covers, and returns their marks."""
+    if fetched.error_code:
+        offsets.popleft()  # Retention has just deleted it.
+        return {}
+    if fetched.is_at_end:
+        return {offsets.popleft(): PENDING for _ in range(len(offsets))}
+    end, aborted = next_offset(fetched), _aborted_batches(fetched)
+    covered = [offsets.popleft() for _ in range(sum(offset < end for offset in offsets))]
+    return {
+        offset: ABORTED for offset in covered if any(each.base_offset <= offset < each.next_offset for each in aborted)
+    }
+
+
+def _aborted_batches(fetched: Fetched) -> list[RecordBatch]:
+    if not fetched.aborted:
+        return []
+    visible = {batch.base_offset for batch in batches_of(fetched)}
+    batches = iter_batches(fetched.data, partial_tail=True)
+    return [each for each in batches if not each.is_control and each.base_offset not in visible]

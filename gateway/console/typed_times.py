@@ -1,0 +1,37 @@
+"""Parses the times that users type into the console's fields."""
+
+from __future__ import annotations
+
+from argparse import ArgumentTypeError
+from datetime import UTC, datetime, tzinfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from admin.quantities import parse_timestamp
+from client.errors import ClientError
+
+
+def parse_time(text: str, zone: str = "") -> int:
+    """Returns milliseconds for a date and time, or for an age such as `2h`. Raises ClientError.
+
+    `zone` applies to a time without one. It is an offset such as +02:00, which the browser computes for the typed day,
+    or a name such as Europe/Berlin. The default is UTC, in which pages without scripts show times.
+    """
+    try:
+        when = datetime.fromisoformat(text)
+    except ValueError:
+        try:
+            return parse_timestamp(text)
+        except ArgumentTypeError:
+            raise ClientError(
+                f"{text!r} is not a time: write it as 2026-01-31 09:30, or 2h for two hours ago"
+            ) from None
+    return max(round(when.replace(tzinfo=when.tzinfo or _parse_zone(zone)).timestamp() * 1000), 0)
+
+
+def _parse_zone(zone: str) -> tzinfo | None:
+    if not zone:
+        return UTC
+    try:
+        return datetime.strptime(zone, "%z").tzinfo if zone[0] in "+-" or zone == "Z" else ZoneInfo(zone)
+    except (ValueError, OSError, ZoneInfoNotFoundError):
+        raise ClientError(f"The time zone {zone!r} is not known: add an offset, as in 2026-01-31 09:30+01:00") from None
