@@ -377,14 +377,14 @@ def test_a_thousand_partitions_behind_nginx_as_the_manual_configures_it(browser,
     program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     needs_tool(program is not None, "nginx: apt install nginx-light")
     (port,) = free_ports(1)
-    location = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/console.md").read_text(), re.DOTALL)[1]
+    location = (ROOT / "docs/console.md").read_text().split("```nginx")[1].partition("```")[0]
     location = location.replace("http://127.0.0.1:8080", under_base_path.removesuffix("/kafka"))
     paths = "".join(f"{each}_temp_path {each};" for each in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (tmp_path / "nginx.conf").write_text(
         "daemon off; master_process off; pid pid; events {} "
         f"http {{ access_log off; {paths} server {{ listen 127.0.0.1:{port}; {location} }} }}"
     )
-    with subprocess.Popen([program, "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as nginx:
+    with subprocess.Popen([str(program), "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as nginx:
         try:
             wait_until((tmp_path / "pid").exists)
             with tab(browser, f"http://127.0.0.1:{port}/kafka") as page:

@@ -184,7 +184,8 @@ def _canonical(text: str) -> bytes | None:
 def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], Path]:
     """Returns a decoder that skips all fields beside the path's first names, a function that takes the value of these
     from its result, and the rest of the path."""
-    names = list(takewhile(lambda name: name and _is_plain(name) and not name.isdecimal(), path[:DEPTH_MAX]))
+    steps = [name or "" for name in path[:DEPTH_MAX]]
+    names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), steps))
     kind: Any = Any
     for name in reversed(names):
         kind = msgspec.defstruct("Step", [("on", kind)], rename={"on": name}, gc=False)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from client.errors import ClientError
 from client.fetched import Fetched
+from client.offsets import LATEST
 from gateway.console.records import live, reading
 from gateway.console.records.cursor import Cursor, Direction, Span, parse_cursor
 from gateway.console.records.reading import TopicState
@@ -66,13 +67,13 @@ def read(fetcher, cursor, count, text="", *, leaderless=(), topic_id=""):
 
     def offsets_at(client, partitions, place):
         ends = {each: max(fetcher.logs[each.partition], default=-1) + 1 for each in partitions}
-        return ends if place == live.LATEST else dict.fromkeys(partitions, 0)
+        return ends if place == LATEST else dict.fromkeys(partitions, 0)
 
     with (
         mock.patch.object(reading, "PartitionFetcher", lambda *_: fetcher),
         mock.patch.object(live, "offsets_at", offsets_at),
     ):
-        return reading.read(None, topic, parse_cursor(str(cursor)), search_of(text), count)
+        return reading.read(mock.Mock(), topic, parse_cursor(str(cursor)), search_of(text), count)
 
 
 def start_of(logs, direction, step):
