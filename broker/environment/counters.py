@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
+from dataclasses import dataclass, field
 from typing import Final
 
 from storage.validation import InvalidRecords
@@ -106,39 +107,24 @@ class RequestStats:
         self.total.add(now_s - received_s)
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class TopicStats:
     """Statistics of a topic, summed over its partitions on this broker."""
 
-    __slots__ = (
-        "bytes_in",
-        "bytes_out",
-        "bytes_rejected",
-        "converted",
-        "failed_fetch_requests",
-        "failed_produce_requests",
-        "invalid_records",
-        "messages_in",
-        "replication_bytes_in",
-        "replication_bytes_out",
-        "total_fetch_requests",
-        "total_produce_requests",
-    )
-
-    def __init__(self) -> None:
-        self.messages_in = 0
-        self.bytes_in = 0
-        self.bytes_out = 0
-        self.bytes_rejected = 0
-        self.converted = 0
-        """The number of recompressed records."""
-        self.replication_bytes_in = 0
-        self.replication_bytes_out = 0
-        self.total_produce_requests = 0
-        self.failed_produce_requests = 0
-        self.total_fetch_requests = 0
-        self.failed_fetch_requests = 0
-        self.invalid_records: dict[InvalidRecords, int] = {}
-        """The number of rejected batches, by reason."""
+    messages_in: int = 0
+    bytes_in: int = 0
+    bytes_out: int = 0
+    bytes_rejected: int = 0
+    converted: int = 0
+    """The number of recompressed records."""
+    replication_bytes_in: int = 0
+    replication_bytes_out: int = 0
+    total_produce_requests: int = 0
+    failed_produce_requests: int = 0
+    total_fetch_requests: int = 0
+    failed_fetch_requests: int = 0
+    invalid_records: dict[InvalidRecords, int] = field(default_factory=dict)
+    """The number of rejected batches, by reason."""
 
     def add(self, other: TopicStats) -> None:
         for name in _SUMMED:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import KW_ONLY, dataclass
 from typing import Final, Generic, TypeVar
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
@@ -19,51 +20,30 @@ LOADS_MAX: Final = 4
 in memory. Kafka loads one at a time, so all wait while it blocks on the disk."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RuntimeCounters:
     """The counters of one runtime, for the metrics page."""
 
-    __slots__ = (
-        "append_failures",
-        "load_failures",
-        "loads",
-        "operations",
-        "records_loaded",
-        "records_written",
-        "replay_failures",
-        "timeouts",
-        "unloads",
-    )
-
-    def __init__(self) -> None:
-        self.append_failures = 0
-        self.load_failures = 0
-        self.loads = 0
-        self.operations = 0
-        self.records_loaded = 0
-        self.records_written = 0
-        self.replay_failures = 0
-        self.timeouts = 0
-        self.unloads = 0
+    append_failures: int = 0
+    load_failures: int = 0
+    loads: int = 0
+    operations: int = 0
+    records_loaded: int = 0
+    records_written: int = 0
+    replay_failures: int = 0
+    timeouts: int = 0
+    unloads: int = 0
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RuntimeSettings:
-    __slots__ = ("compression", "is_compacted", "load_buffer_bytes", "name", "write_timeout_ms")
-
-    def __init__(
-        self,
-        name: str,
-        *,
-        write_timeout_ms: int,
-        load_buffer_bytes: int,
-        compression: int = 0,
-        is_compacted: bool = True,
-    ) -> None:
-        self.name = name
-        self.write_timeout_ms = write_timeout_ms
-        self.load_buffer_bytes = load_buffer_bytes
-        self.compression = compression
-        self.is_compacted = is_compacted
-        """Whether the last record of each key is enough to load a shard."""
+    name: str
+    _: KW_ONLY
+    write_timeout_ms: int
+    load_buffer_bytes: int
+    compression: int = 0
+    is_compacted: bool = True
+    """Whether the last record of each key is enough to load a shard."""
 
 
 class RuntimeContext(Generic[S]):

@@ -14,6 +14,7 @@ counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import KW_ONLY, dataclass
 from typing import Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from protocol.coordinator.serde import CoordinatorRecord
@@ -29,6 +30,7 @@ OnDone: TypeAlias = Callable[[ErrorCode, int], None]
 TimerKey: TypeAlias = tuple[str, ...]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class CoordinatorResult(Generic[T]):
     """The result of an operation.
 
@@ -37,22 +39,12 @@ class CoordinatorResult(Generic[T]):
     outcome go into one batch, others into as many as they need.
     """
 
-    __slots__ = ("is_atomic", "on_done", "records", "reply", "saw")
-
-    def __init__(
-        self,
-        reply: T,
-        records: Sequence[CoordinatorRecord] = (),
-        *,
-        saw: tuple[str, ...] | None = None,
-        is_atomic: bool = True,
-        on_done: OnDone | None = None,
-    ) -> None:
-        self.reply = reply
-        self.records = records
-        self.saw = saw
-        self.is_atomic = is_atomic
-        self.on_done = on_done
+    reply: T
+    records: Sequence[CoordinatorRecord] = ()
+    _: KW_ONLY
+    saw: tuple[str, ...] | None = None
+    is_atomic: bool = True
+    on_done: OnDone | None = None
 
 
 class TransactionContext(NamedTuple):

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from broker.coordinator.runtime.results import ResultOrFuture, map_result, result_or_future
@@ -46,20 +47,13 @@ LocalCoordinator = Callable[[AddPartitionsToTxnRequest], ResultOrFuture[AddParti
 """This broker's transaction coordinator, with the same request and response as a remote one."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class _PendingRequest:
-    __slots__ = ("deferred", "operation", "partitions", "transaction")
-
-    def __init__(
-        self,
-        transaction: ProducerTransaction,
-        partitions: Collection[TopicPartition],
-        operation: SupportedOperation,
-    ) -> None:
-        self.transaction = transaction
-        self.partitions = partitions
-        self.operation = operation
-        self.deferred: Deferred[Errors] = Deferred()
-        """The first response that is given counts."""
+    transaction: ProducerTransaction
+    partitions: Collection[TopicPartition]
+    operation: SupportedOperation
+    deferred: Deferred[Errors] = field(default_factory=Deferred)
+    """The first response that is given counts."""
 
     def fail(self, code: ErrorCode) -> None:
         self.deferred.give(dict.fromkeys(self.partitions, code))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from broker.replication.directories.slow_directories import WorkResult
@@ -33,28 +34,17 @@ class AppendResult(NamedTuple):
     """The epoch in which the batch was appended. When this is read, the replica may lead in another one, or no more."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class _Write:
-    __slots__ = ("acks", "batch", "error", "future", "guard", "info", "now_ms", "origin", "transaction_version")
-
-    def __init__(
-        self,
-        batch: ValidatedAppend,
-        acks: int,
-        now_ms: int,
-        origin: AppendOrigin,
-        guard: VerificationGuard | None,
-        transaction_version: int,
-        future: asyncio.Future[AppendResult],
-    ) -> None:
-        self.batch = batch
-        self.acks = acks
-        self.now_ms = now_ms
-        self.origin = origin
-        self.guard = guard
-        self.transaction_version = transaction_version
-        self.future = future
-        self.info: AppendInfo | None = None
-        self.error: Exception | None = None
+    batch: ValidatedAppend
+    acks: int
+    now_ms: int
+    origin: AppendOrigin
+    guard: VerificationGuard | None
+    transaction_version: int
+    future: asyncio.Future[AppendResult]
+    info: AppendInfo | None = None
+    error: Exception | None = None
 
 
 class WriteQueue:

@@ -7,6 +7,7 @@ Counterpart: ClassicGroupMember.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from dataclasses import KW_ONLY, dataclass
 from typing import TypeAlias
 
 from protocol.messages.describe_groups import DescribeGroupsResponse
@@ -22,47 +23,21 @@ Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
 NO_ASSIGNMENT = b""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class ClassicMember:
-    __slots__ = (
-        "assignment",
-        "awaiting_join",
-        "awaiting_sync",
-        "client_host",
-        "client_id",
-        "group_instance_id",
-        "is_new",
-        "member_id",
-        "protocol_type",
-        "protocols",
-        "rebalance_timeout_ms",
-        "session_timeout_ms",
-    )
-
-    def __init__(
-        self,
-        member_id: str,
-        group_instance_id: str | None,
-        client_id: str,
-        client_host: str,
-        *,
-        rebalance_timeout_ms: int,
-        session_timeout_ms: int,
-        protocol_type: str,
-        protocols: Protocols,
-        assignment: bytes = NO_ASSIGNMENT,
-    ) -> None:
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.client_id = client_id
-        self.client_host = client_host
-        self.rebalance_timeout_ms = rebalance_timeout_ms
-        self.session_timeout_ms = session_timeout_ms
-        self.protocol_type = protocol_type
-        self.protocols = protocols
-        self.assignment = assignment
-        self.awaiting_join: JoinReply | None = None
-        self.awaiting_sync: SyncReply | None = None
-        self.is_new = False
+    member_id: str
+    group_instance_id: str | None
+    client_id: str
+    client_host: str
+    _: KW_ONLY
+    rebalance_timeout_ms: int
+    session_timeout_ms: int
+    protocol_type: str
+    protocols: Protocols
+    assignment: bytes = NO_ASSIGNMENT
+    awaiting_join: JoinReply | None = None
+    awaiting_sync: SyncReply | None = None
+    is_new: bool = False
 
     def renamed(self, member_id: str) -> ClassicMember:
         """Returns the same member under another id. Parked requests stay with the old one."""
