@@ -45,4 +45,3 @@ ALL_OPERATIONS: Final = {
     resource: sum(1 << operation for operation in operations) for resource, operations in OPERATIONS.items()
 }
 """The authorized operations when there is no authorizer."""
-NOT_REQUESTED: Final = -(2**31)

@@ -237,10 +237,6 @@ class LoadedSnapshot:
         self._content = content
 
     @property
-    def last_contained_log_offset(self) -> int:
-        return self.snapshot_id.offset - 1
-
-    @property
     def last_contained_log_timestamp(self) -> int:
         return _header(self.snapshot_id, self.control_records).last_contained_log_timestamp
 

@@ -43,7 +43,7 @@ from broker.controller.broker_sessions import BrokerSessions
 from broker.controller.event_queue import ControllerEventQueue, Steps
 from broker.controller.partition_change_logger import PartitionChangeLogger, reason_of
 from broker.controller.periodic_tasks import PeriodicTasks, TaskIntervals
-from broker.controller.throttles import ended_throttles
+from broker.controller.reassignment import ended_throttles
 from broker.controller.view import (
     MAX_RECORDS_PER_BATCH,
     ConfigRules,

@@ -134,7 +134,6 @@ def _failed_future(error: ApiError) -> asyncio.Future[Message]:
 
 
 def _with_throttle_time(response: Any, charge: Charge) -> Message:
-    """Sets the throttle time in the response."""
     response.throttle_time_ms = charge.throttle_ms
     message: Message = response
     return message

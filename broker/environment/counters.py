@@ -21,8 +21,6 @@ off by 20 % at most, and typically by 10 %."""
 
 
 class DurationHistogram:
-    """A histogram of durations."""
-
     __slots__ = ("counts", "sum_s")
 
     def __init__(self) -> None:

@@ -66,8 +66,6 @@ class DirectoryReport(NamedTuple):
 
 
 class DirectoryCheck:
-    """Checks one log directory."""
-
     def __init__(
         self,
         files: ReadableFiles,

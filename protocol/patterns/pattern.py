@@ -78,8 +78,6 @@ class _Builder:
 
 
 class Pattern:
-    """A compiled pattern."""
-
     def __init__(self, node: Node) -> None:
         builder = _Builder()
         start = builder.state()

@@ -52,8 +52,6 @@ class FilterRules(NamedTuple):
 
 
 class FilterResult(NamedTuple):
-    """The result of filtering a batch."""
-
     kept: int
     without_key: int
     batch: Buffer | None

@@ -13,8 +13,12 @@ from typing import Final
 from unittest.mock import patch
 
 from barnabas.__main__ import main
-from broker.coordinator.groups.consumer.assignors.assignment import Assignment, MemberSubscription, TopicMetadata
-from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
+from broker.coordinator.groups.consumer.assignors.assignors import (
+    ASSIGNORS,
+    Assignment,
+    MemberSubscription,
+    TopicMetadata,
+)
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.share import heartbeats
 from broker.coordinator.groups.share.assignor import Subscriber

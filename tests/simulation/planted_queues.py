@@ -7,8 +7,7 @@ from contextlib import AbstractContextManager
 from typing import Any, Final
 from unittest.mock import patch
 
-from broker.coordinator.share_state.log_pruner import LogPruner
-from broker.coordinator.share_state.share_shard import ShareShard
+from broker.coordinator.share_state.share_shard import LogPruner, ShareShard
 from broker.coordinator.share_state.stored_state import StoredStates
 from broker.coordinator.share_state.values import StateBatch, Write
 from broker.sharing import acquisition

@@ -7,8 +7,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from broker.coordinator.groups.consumer.assignors.assignment import MemberSubscription, TopicMetadata
-from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
+from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS, MemberSubscription, TopicMetadata
 from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 

@@ -26,8 +26,6 @@ class Timings(NamedTuple):
 
 
 class StreamsSettings(NamedTuple):
-    """The settings of one streams group."""
-
     timings: Timings = Timings()
     initial_rebalance_delay_ms: int = 3_000
     standby_replicas: int = 0

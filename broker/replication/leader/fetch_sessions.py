@@ -346,8 +346,6 @@ class _IncrementalContext(FetchContext):
 
 
 class FetchSessions:
-    """All sessions of a broker."""
-
     def __init__(self, clock: Clock, random: Random, slots_max: int) -> None:
         self._clock = clock
         self._random = random

@@ -19,8 +19,14 @@ from collections.abc import Iterable
 from enum import Enum
 from typing import Final
 
-from broker.coordinator.groups.classic.members import ClassicMember, JoinReply, Protocols, SyncReply
-from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE, subscribed_topics
+from broker.coordinator.groups.classic.members import (
+    CONSUMER_PROTOCOL_TYPE,
+    ClassicMember,
+    JoinReply,
+    Protocols,
+    SyncReply,
+    subscribed_topics,
+)
 from broker.coordinator.groups.group import GroupType, MemberIdentity
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.partitioning import java_string_hash

@@ -2,17 +2,27 @@
 
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
+
+The topics that a group of consumers uses, read from the metadata that its members send to one another.
+
+The coordinator reads nothing else in it. It needs the topics because offsets of topics in use neither expire nor can
+be deleted. Every version of the subscription begins with version 0, so only that is read. Counterpart:
+ConsumerProtocol.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+import struct
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import KW_ONLY, dataclass
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
+from protocol.errors import DecodeError
+from protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.join_group import JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
+from protocol.schema import decode
 
 JoinReply: TypeAlias = Callable[[JoinGroupResponse], None]
 SyncReply: TypeAlias = Callable[[SyncGroupResponse], None]
@@ -21,6 +31,10 @@ Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
 """(name, metadata) in the member's order of preference."""
 
 NO_ASSIGNMENT = b""
+
+CONSUMER_PROTOCOL_TYPE: Final = "consumer"
+
+_VERSION: Final = struct.Struct(">h")
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -86,3 +100,16 @@ class ClassicMember:
             member_metadata=b"" if protocol_name is None else self.metadata(protocol_name) or b"",
             member_assignment=self.assignment,
         )
+
+
+def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None:
+    """Returns the topics of all members, or None if the metadata of one of them cannot be read."""
+    topics: set[str] = set()
+    for each in metadata:
+        if each is None or len(each) < _VERSION.size or _VERSION.unpack_from(each)[0] < 0:
+            return None
+        try:
+            topics.update(decode(ConsumerProtocolSubscription, 0, each, _VERSION.size).topics)
+        except DecodeError:
+            return None
+    return frozenset(topics)

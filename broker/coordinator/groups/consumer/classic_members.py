@@ -13,9 +13,8 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.classic.members import JoinReply, SyncReply
+from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE, JoinReply, SyncReply
 from broker.coordinator.groups.classic.membership import MEMBER_ID_REQUIRED_VERSION
-from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.consumer.migration import assignment_for, may_downgrade, read_subscription, reported_by

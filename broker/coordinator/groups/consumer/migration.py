@@ -13,9 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.classic.members import ClassicMember
+from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE, ClassicMember
 from broker.coordinator.groups.classic.records import group_metadata_record
-from broker.coordinator.groups.classic.subscriptions import CONSUMER_PROTOCOL_TYPE
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember

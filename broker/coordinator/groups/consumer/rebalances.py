@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from broker.coordinator.groups.consumer import records
-from broker.coordinator.groups.consumer.assignors.assignment import Assignor, MemberSubscription, TopicMetadata
+from broker.coordinator.groups.consumer.assignors.assignors import Assignor, MemberSubscription, TopicMetadata
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.reconciliation import Reported, TargetAssignment, reconcile

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from broker.controller.throttles import ended_throttles
+from broker.controller.reassignment import ended_throttles
 from broker.metadata.image import MetadataImage, ResourceType
 from broker.metadata.image_records import VersionedRecord
 from protocol.metadata.configs import ConfigRecord

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage
 from broker.metadata.image_records import VersionedRecord
-from broker.testing.reset import reset_records
+from broker.testing.node import reset_records
 from protocol.metadata.topics import RemoveTopicRecord
 from tests.support.controller import replayed
 from tests.unit.broker.metadata.strategies import record_sequences

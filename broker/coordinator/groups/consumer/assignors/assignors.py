@@ -5,14 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import heapreplace
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, Protocol, TypeAlias
 
-from broker.coordinator.groups.consumer.assignors.assignment import (
-    Assignment,
-    Assignor,
-    MemberSubscription,
-    TopicMetadata,
-)
 from broker.coordinator.groups.modern.assignments import subscribers_by_topic
 from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
@@ -22,6 +16,33 @@ ROUNDS_MAX: Final = 16
 
 _Receiver: TypeAlias = tuple[int, int, str]
 """How many partitions it has, its place among members with equally many, and its id."""
+
+Assignment: TypeAlias = dict[str, dict[Uuid, frozenset[int]]]
+"""The partitions of each member, by topic. A member without partitions has an empty entry."""
+
+
+class MemberSubscription(NamedTuple):
+    member_id: str
+    instance_id: str | None
+    rack_id: str | None
+    topics: frozenset[Uuid]
+    assigned: Mapping[Uuid, frozenset[int]]
+    """Its target assignment until now."""
+
+
+class TopicMetadata(NamedTuple):
+    partition_count: int
+    racks: tuple[frozenset[str], ...]
+    """The racks of the replicas, for each partition."""
+
+
+class Assignor(Protocol):
+    @property
+    def name(self) -> str: ...
+
+    def assign(self, members: Mapping[str, MemberSubscription], topics: Mapping[Uuid, TopicMetadata]) -> Assignment:
+        """Returns the new target assignment."""
+        ...
 
 
 def balance(

@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from broker.coordinator.groups.consumer.assignors.assignment import MemberSubscription, TopicMetadata
-from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS
+from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS, MemberSubscription, TopicMetadata
 from protocol.ids import Uuid
 from tests.support.assignments import RECORDED, Group, answer_of, drawn_group, group_of, subscriber, topic_id
 
