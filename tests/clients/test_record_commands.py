@@ -9,7 +9,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from tests.support.hanging import UNVERIFIED, make_hanging
+from tests.support.hanging_transaction import UNVERIFIED, make_hanging
 from tests.support.kafka_commands import DEADLINE_S, command, words
 from tests.support.node import ROOT, BarnabasNode
 

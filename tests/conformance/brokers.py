@@ -16,7 +16,7 @@ from tests.conformance.cases import Case, Cases
 from tests.conformance.client import Client, Exchange
 from tests.conformance.differences import excused
 from tests.conformance.inventory import Finding, codes, findings, gathered, recorded
-from tests.conformance.normal import Normaliser
+from tests.conformance.normalization import Normaliser
 from tests.conformance.table import import_cases
 from tests.conformance.transactions import producer
 from tests.support.apache_kafka import ApacheKafka

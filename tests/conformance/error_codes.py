@@ -180,11 +180,11 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
     Unprovoked(
         "TOPIC_AUTHORIZATION_FAILED GROUP_AUTHORIZATION_FAILED CLUSTER_AUTHORIZATION_FAILED "
         "DELEGATION_TOKEN_AUTHORIZATION_FAILED",
-        "Without an authorizer everything is allowed; tests/conformance/rights has one.",
+        "Without an authorizer everything is allowed; tests/conformance/acls has one.",
     ),
     Unprovoked(
         "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
-        "Without an authorizer everything is allowed; tests/conformance/rights has one.",
+        "Without an authorizer everything is allowed; tests/conformance/acls has one.",
         "FindCoordinator InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn TxnOffsetCommit DescribeTransactions",
     ),
     Unprovoked(
@@ -261,7 +261,7 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
     ),
     Unprovoked(
         "INVALID_REQUEST",
-        "Needs an authorizer; tests/conformance/rights has one.",
+        "Needs an authorizer; tests/conformance/acls has one.",
         "DescribeAcls CreateAcls DeleteAcls",
     ),
     Unprovoked(
@@ -374,9 +374,9 @@ FATAL: dict[tuple[str, str], str] = {
 WITHOUT_SUCCESS: dict[str, str] = {
     "SaslHandshake": "There is no SASL: it is refused on every connection.",
     "SaslAuthenticate": "There is no SASL: it is refused on every connection.",
-    "DescribeAcls": "Without an authorizer it is refused; tests/conformance/rights has one.",
-    "CreateAcls": "Without an authorizer it is refused; tests/conformance/rights has one.",
-    "DeleteAcls": "Without an authorizer it is refused; tests/conformance/rights has one.",
+    "DescribeAcls": "Without an authorizer it is refused; tests/conformance/acls has one.",
+    "CreateAcls": "Without an authorizer it is refused; tests/conformance/acls has one.",
+    "DeleteAcls": "Without an authorizer it is refused; tests/conformance/acls has one.",
     "CreateDelegationToken": "There are no delegation tokens: it is refused.",
     "RenewDelegationToken": "There are no delegation tokens: it is refused.",
     "ExpireDelegationToken": "There are no delegation tokens: it is refused.",

@@ -17,7 +17,7 @@ from gateway.console.serving import console_of
 from tests.console.browser import chromium
 from tests.console.secured import WITHOUT_CREDENTIALS, secured
 from tests.support.apache_kafka import ApacheKafka
-from tests.support.hanging import UNVERIFIED
+from tests.support.hanging_transaction import UNVERIFIED
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT

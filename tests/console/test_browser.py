@@ -29,7 +29,7 @@ from tests.console import shop
 from tests.console.browser import PHONE, faults, log_in, serving, tab, visit
 from tests.console.conftest import Served
 from tests.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
-from tests.support.hanging import make_hanging
+from tests.support.hanging_transaction import make_hanging
 from tests.support.queues import holding, new_queue
 from tests.support.streams_member import StreamsMember
 from tests.support.waiting import wait_until

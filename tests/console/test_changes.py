@@ -24,7 +24,7 @@ from tests.console import shop
 from tests.console.conftest import Served
 from tests.console.forms import ORIGIN, filled, send
 from tests.support.asgi import ask
-from tests.support.hanging import make_hanging
+from tests.support.hanging_transaction import make_hanging
 from tests.support.queues import queue_with_dead_letters, reject_all
 from tests.support.waiting import wait_until
 

@@ -18,7 +18,7 @@ from protocol.messages.header import RequestHeader
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from protocol.messages.sasl_handshake import SaslHandshakeRequest
 from protocol.schema import Message, encode
-from tests.conformance.secured.doors import CLEAR, DOORS, FRONT, PASSWORD, Door, House
+from tests.conformance.secured.secured_listeners import CLEAR, DOORS, FRONT, PASSWORD, Door, House
 from tests.fuzz.mutations import mutations
 from tests.fuzz.test_running_node import MEGABYTE, is_closed, resident_bytes
 from tests.support.node import BarnabasNode, running_node

@@ -12,8 +12,8 @@ import pytest
 from protocol.errors import ErrorCode
 from tests.conformance.client import Client, Closed
 from tests.conformance.records import batch
-from tests.conformance.secured.doors import CLEAR, DOORS, House
-from tests.conformance.secured.rights import acls_of
+from tests.conformance.secured.minimal_acls import acls_of
+from tests.conformance.secured.secured_listeners import CLEAR, DOORS, House
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.registry.test_several import QUICK, SHORT_SESSIONS
+from tests.registry.test_multiple_registries import QUICK, SHORT_SESSIONS
 from tests.support.cluster import Cluster, running_cluster
 from tests.support.registry import RegistryProcess, record_schema, running_registry
 from tests.support.waiting import wait_until

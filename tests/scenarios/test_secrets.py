@@ -11,7 +11,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 
 from tests.conformance.client import Client, Closed
-from tests.conformance.secured.doors import ADMIN, CLEAR, House, authenticate
+from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, House, authenticate
 from tests.support.node import BarnabasNode, NodeFailed, running_node
 from tests.support.sasl import ITERATIONS, plain, salted, scram
 

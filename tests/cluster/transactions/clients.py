@@ -11,8 +11,8 @@ from typing import Final
 from protocol.messages.fetch import FetchRequest
 from tests.cluster.transactions.record import Life
 from tests.simulation.transaction_history import Op
-from tests.support.guarded_cluster import GuardedCluster
 from tests.support.kafka_peer import java_command, programs
+from tests.support.proxied_cluster import GuardedCluster
 from tests.support.waiting import wait_until
 
 DEADLINE_S: Final = 120.0

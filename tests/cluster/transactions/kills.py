@@ -5,7 +5,7 @@ transaction.version 2. Each round waits until one of them is at a step (`steps.p
 kill -9 the coordinator of the transaction, the leader of a partition, the group's coordinator or the client; or another
 client takes over while this one hangs, and wakes up too late. All come back and must get on.
 
-What the clients say (`record.py`), and what an observer reads meanwhile, is judged in the end (`verdict.py`). The same
+What the clients say (`record.py`), and what an observer reads meanwhile, is judged at last (`invariants.py`). The same
 seed draws the same rounds; what happens in them is the machine's affair. Exit code 1, and the nodes' and clients' logs
 are left, where something was wrong.
 """
@@ -25,14 +25,14 @@ from confluent_kafka.admin import NewTopic  # type: ignore[attr-defined]
 
 from tests.cluster.transactions.client import COPIES, TOPIC
 from tests.cluster.transactions.clients import Clients
+from tests.cluster.transactions.invariants import judge
 from tests.cluster.transactions.observer import Observer
 from tests.cluster.transactions.rounds import DEADLINE_S, INTERNAL_PARTITIONS, PARTITIONS, TAKEN_OVER, VICTIMS, Rounds
 from tests.cluster.transactions.steps import STEPS, Step
-from tests.cluster.transactions.verdict import judge
 from tests.support.cluster import COMBINED, Cluster
-from tests.support.guarded_cluster import GuardedCluster, guarded_cluster
 from tests.support.librdkafka import admin
 from tests.support.long_runs import directory_of_run, parser_of_kills, say, signals_to_end
+from tests.support.proxied_cluster import GuardedCluster, guarded_cluster
 
 IDS: Final = ("java", "lib-1", "lib-2")
 PROPERTIES: Final = {

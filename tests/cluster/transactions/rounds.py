@@ -15,10 +15,10 @@ from tests.cluster.transactions.client import TOPIC
 from tests.cluster.transactions.clients import Clients
 from tests.cluster.transactions.steps import BEGINNING, MARKER_SENDER, VERIFIER, Step
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.doors import Frame, Side, Trap, frames
-from tests.support.guarded_cluster import GuardedCluster
 from tests.support.librdkafka import admin, cluster_of
+from tests.support.node_proxies import Frame, Side, Trap, frames
 from tests.support.open_transactions import state_of
+from tests.support.proxied_cluster import GuardedCluster
 from tests.support.waiting import wait_until
 
 PARTITIONS: Final = 6

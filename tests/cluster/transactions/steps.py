@@ -1,5 +1,5 @@
 """The steps of a transaction at which something can be killed, and what tells that one has come to a step: a request,
-or its answer, that a door holds (`tests/support/doors.py`)."""
+or its answer, that a door holds (`tests/support/node_proxies.py`)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from protocol.messages.produce import ProduceRequest
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 from protocol.schema import Message
-from tests.support.doors import Side
+from tests.support.node_proxies import Side
 
 MARKER_SENDER: Final = "-txn-marker-sender"
 VERIFIER: Final = "AddPartitionsToTxnManager-"

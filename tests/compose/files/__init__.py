@@ -29,7 +29,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.compose.companions import companion
 from tests.compose.engine import IMAGE, Check, Failure, Project, wait_for
-from tests.compose.files.beside import connect_works, manager_works, registry_works
+from tests.compose.files.companion_services import connect_works, manager_works, registry_works
 from tests.compose.records import through_host, through_inside
 from tests.support.ports import free_ports
 

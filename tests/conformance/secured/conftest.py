@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.conformance.brokers import PROPERTIES, warm_up
-from tests.conformance.secured.doors import DOORS, House
-from tests.conformance.secured.visits import Houses
+from tests.conformance.secured.access_matrix import Houses
+from tests.conformance.secured.secured_listeners import DOORS, House
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node

@@ -66,7 +66,7 @@ RULES = (
     Rule(
         "CVE-2026-112375",
         "Who may not alter a configuration is refused before it is looked at, and nothing that it refers to is read.",
-        ("clients/test_rights.py::test_who_may_not_alter_brokers_learns_nothing_by_trying",),
+        ("clients/test_required_acls.py::test_who_may_not_alter_brokers_learns_nothing_by_trying",),
     ),
     Rule(
         "CVE-2024-31141",

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from tests.conformance.cases import versions_of
 from tests.conformance.client import CLOSED
-from tests.conformance.secured.answers import SERVED
-from tests.conformance.secured.doors import Visitor
-from tests.conformance.secured.rights import NEEDS
-from tests.conformance.secured.visits import Visit, Words
+from tests.conformance.secured.access_matrix import Visit, Words
+from tests.conformance.secured.minimal_acls import NEEDS
+from tests.conformance.secured.response_summary import SERVED
+from tests.conformance.secured.secured_listeners import Visitor
 
 DOCUMENT = Path(__file__).with_name("secured.md")
 BETWEEN_NODES = "CLUSTER CLUSTER_ACTION"

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.secured.doors import ADMIN, FRONT, House
-from tests.conformance.secured.visits import Houses
+from tests.conformance.secured.access_matrix import Houses
+from tests.conformance.secured.secured_listeners import ADMIN, FRONT, House
 from tests.support.kafka_tools import shared_tools
 from tests.support.node import ROOT
 

@@ -16,9 +16,9 @@ from protocol.errors import ErrorCode
 from protocol.records.batch import iter_batches
 from tests.conformance.client import Client, Closed, framed
 from tests.conformance.records import batch
+from tests.conformance.secured.access_matrix import Houses
 from tests.conformance.secured.cves import LISTED, RULES
-from tests.conformance.secured.doors import ADMIN, CLEAR, FRONT, PASSWORD, House, authenticate
-from tests.conformance.secured.visits import Houses
+from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, FRONT, PASSWORD, House, authenticate
 from tests.support.node import ROOT
 from tests.support.sasl import Exchange, plain, scram
 

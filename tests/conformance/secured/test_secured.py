@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.conformance.secured.access_matrix import Houses, Visit, Words, compare, visits, words
 from tests.conformance.secured.table import DOCUMENT, document, let_in
-from tests.conformance.secured.visits import Houses, Visit, Words, compare, visits, words
 
 VISITS = list(visits())
 

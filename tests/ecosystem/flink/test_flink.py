@@ -11,10 +11,10 @@ from tests.ecosystem.flink.job import DEADLINE_S
 from tests.ecosystem.flink.pipeline import PARTITIONS, TARGET, Pipeline
 from tests.ecosystem.flink.releases import FLINK_1_18
 from tests.support.cluster import COMBINED, Cluster
-from tests.support.doors import Side, frames
-from tests.support.guarded_cluster import guarded_cluster
 from tests.support.librdkafka import read_all
+from tests.support.node_proxies import Side, frames
 from tests.support.open_transactions import open_transactions
+from tests.support.proxied_cluster import guarded_cluster
 
 ONE_NODE = {
     "offsets.topic.replication.factor": "1",

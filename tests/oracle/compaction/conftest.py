@@ -4,7 +4,7 @@ import pytest
 
 from tests.oracle.storage.oracle import KafkaLog
 
-pytest.register_assert_rewrite("tests.oracle.compaction.both")
+pytest.register_assert_rewrite("tests.oracle.compaction.comparison")
 
 USUAL_LOGS = 6
 

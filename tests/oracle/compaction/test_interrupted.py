@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 from storage.files import DiskFiles
-from tests.oracle.compaction.both import KAFKAS, OURS, TP, Both, Kept, Limits
+from tests.oracle.compaction.comparison import KAFKAS, OURS, TP, Both, Kept, Limits
 from tests.oracle.storage.oracle import KafkaLog
 
 

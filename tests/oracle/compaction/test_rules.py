@@ -17,7 +17,7 @@ from protocol.records.builder import build_batch
 from protocol.records.compression import CompressionType
 from protocol.records.record import Record
 from storage.segment import SUFFIXES
-from tests.oracle.compaction.both import DAY, KAFKAS, LIMITS, OURS, Both, Kept, Limits
+from tests.oracle.compaction.comparison import DAY, KAFKAS, LIMITS, OURS, Both, Kept, Limits
 from tests.oracle.storage.oracle import KafkaLog, KafkaRefused
 from tests.support.java_tools import run
 from tests.unit.protocol.records.test_legacy import compress_old, message

@@ -1,5 +1,5 @@
 """A directory changes hands in the middle of transactions: what was open goes on with the other program, and ends
-there (`test_turns.py`)."""
+there (`test_alternating_brokers.py`)."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.oracle.groups.asking import drawn_lines, kafkas_answers
+from tests.oracle.groups.kafka_assignors import drawn_lines, kafkas_answers
 from tests.support.assignments import answer_of, group_of
 
 GROUPS = 3_000

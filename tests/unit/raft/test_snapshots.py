@@ -75,7 +75,7 @@ def test_snapshot_reads_back_in_pieces() -> None:
     content = written(3000)
     assert len(list(iter_batches(content))) > 4
     snapshot = LoadedSnapshot(ID, content)
-    assert (snapshot.id.end_offset - 1, snapshot.last_contained_log_timestamp) == (126, 777)
+    assert (snapshot.snapshot_id.offset - 1, snapshot.last_contained_log_timestamp) == (126, 777)
     pieces = list(snapshot.batches)
     assert max(map(len, pieces)) <= 256
     assert [record for piece in pieces for record in piece] == [feature(level % 100) for level in range(3000)]

@@ -3,11 +3,9 @@
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 
-The topics that a group of consumers uses, read from the metadata that its members send to one another.
-
-The coordinator reads nothing else in it. It needs the topics because offsets of topics in use neither expire nor can
-be deleted. Every version of the subscription begins with version 0, so only that is read. Counterpart:
-ConsumerProtocol.
+Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics: offsets of topics
+in use neither expire nor can be deleted. Every version of the subscription begins with version 0, so only that is read.
+Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The server-side assignors of consumer groups (KIP-848)."""
+"""The server-side assignors of consumer groups. Counterpart: org.apache.kafka.coordinator.group.api.assignor."""
 
 from __future__ import annotations
 

@@ -25,8 +25,8 @@ from tests.unit.broker.coordinator.groups.bench import (
     now,
     with_groups_of_offsets,
 )
-from tests.unit.broker.coordinator.groups.consumer.left_group import consumer_group
-from tests.unit.broker.coordinator.groups.left_logs import Put
+from tests.unit.broker.coordinator.groups.consumer.kafka_group_records import consumer_group
+from tests.unit.broker.coordinator.groups.kafka_logs import Put
 from tests.unit.broker.coordinator.groups.test_replay import put
 
 GROUPS = ("g0", "g1")

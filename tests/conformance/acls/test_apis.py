@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from broker.api.api import ListenerKind
+from tests.conformance.acls.acl_cases import VISITS
+from tests.conformance.acls.clients import Pair, Party
 from tests.conformance.cases import versions_of
-from tests.conformance.rights.guests import Pair, Party
-from tests.conformance.rights.visits import VISITS
 from tests.conformance.test_shapes import REQUESTS, Scene, asks
 
 ASKED = list(dict.fromkeys((visit.api, visit.listener) for visit in VISITS))

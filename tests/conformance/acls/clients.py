@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from tests.conformance.acls.acl_cases import Right, acl
 from tests.conformance.brokers import STOPPED, Ports, differences
 from tests.conformance.cases import Case
 from tests.conformance.client import ANSWER_DEADLINE_S, Client, Connection
 from tests.conformance.differences import excused
-from tests.conformance.normal import Normaliser
-from tests.conformance.rights.visits import Right, acl
+from tests.conformance.normalization import Normaliser
 from tests.support.needs import needs_linux
 
 

@@ -14,11 +14,11 @@ from config.authorizer import STANDARD
 from protocol.acls import Operation, ResourceType
 from protocol.apis import APIS
 from protocol.errors import ErrorCode
+from tests.conformance.acls.acl_cases import VISITS, acl, of_administrator
+from tests.conformance.acls.clients import Guest, grant
 from tests.conformance.brokers import PROPERTIES, warm_up
 from tests.conformance.cases import versions_of
 from tests.conformance.client import Client, Closed
-from tests.conformance.rights.guests import Guest, grant
-from tests.conformance.rights.visits import VISITS, acl, of_administrator
 from tests.conformance.test_shapes import REQUESTS, Scene
 from tests.support.node import BarnabasNode, running_node
 

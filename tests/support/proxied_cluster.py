@@ -1,4 +1,4 @@
-"""A cluster whose nodes are behind doors (`doors.py`): clients and brokers know no other way to a broker."""
+"""A cluster whose nodes are behind proxies (`node_proxies.py`): clients and brokers know no other way to a broker."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.doors import HOST, Door, Doors
+from tests.support.node_proxies import HOST, Door, Doors
 
 
 class GuardedCluster:

@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from schemas import InvalidSchemaError, InvalidValueError, Schema, parse
-from tests.unit.schemas import drawing
+from tests.unit.schemas import random_schemas
 from tests.unit.schemas.support import avro, drawn, json_schema, proto
 
 randoms = st.randoms(use_true_random=False, note_method_calls=False)
@@ -26,11 +26,13 @@ def any_schema(random: Random) -> tuple[Schema, Any]:
     """A schema of any language, with a value that may fit it."""
     language = random.choice(["AVRO", "JSON", "PROTOBUF"])
     if language == "AVRO":
-        draw = drawing.AvroDraw(random)
+        draw = random_schemas.AvroDraw(random)
         return avro(node := draw.schema()), draw.value(node, {})
     if language == "JSON":
-        return json_schema(node := drawing.draw_json_schema(random)), drawing.draw_json_value(random, node)
-    file = drawing.draw_proto(random)
+        return json_schema(node := random_schemas.draw_json_schema(random)), random_schemas.draw_json_value(
+            random, node
+        )
+    file = random_schemas.draw_proto(random)
     return proto(file.text()), file.value(random)
 
 
@@ -67,7 +69,7 @@ def test_a_damaged_text_or_value_is_refused_and_breaks_nothing(random: Random) -
 @drawn
 @given(randoms)
 def test_avro_values_come_back_and_have_the_bytes_of_fastavro(random: Random) -> None:
-    draw = drawing.AvroDraw(random)
+    draw = random_schemas.AvroDraw(random)
     node = draw.schema()
     schema, value = avro(node), draw.value(node, {})
     data = schema.encode(value, avro_json=True)
@@ -94,7 +96,7 @@ def as_json(value: Any) -> Any:
 @given(randoms)
 def test_fastavro_reads_with_a_compatible_schema(random: Random) -> None:
     """The exception: bytes that are not UTF-8 cannot be read as a string. The drawn bytes are ASCII."""
-    draw = drawing.AvroDraw(random)
+    draw = random_schemas.AvroDraw(random)
     first = draw.schema()
     second = draw.changed(first)
     for read, written in ((first, second), (second, first)):
@@ -116,9 +118,9 @@ def accepts(schema: Schema, value: Any) -> bool:
 @drawn
 @given(randoms)
 def test_json_values_have_the_verdicts_of_jsonschema(random: Random) -> None:
-    node = drawing.draw_json_schema(random)
+    node = random_schemas.draw_json_schema(random)
     schema, judge = json_schema(node), jsonschema.Draft7Validator(node)
-    for value in (drawing.draw_json_value(random, node) for _ in range(10)):
+    for value in (random_schemas.draw_json_value(random, node) for _ in range(10)):
         assert accepts(schema, value) == judge.is_valid(value), value
 
 
@@ -126,12 +128,12 @@ def test_json_values_have_the_verdicts_of_jsonschema(random: Random) -> None:
 @given(randoms)
 def test_a_compatible_json_schema_accepts_the_writers_values(random: Random) -> None:
     """The exceptions are not drawn; test_json_compatibility.py has a test for each of them."""
-    first = drawing.draw_json_schema(random, sound=True)
-    second = drawing.changed_json_schema(random, first, sound=True)
+    first = random_schemas.draw_json_schema(random, sound=True)
+    second = random_schemas.changed_json_schema(random, first, sound=True)
     for read, written in ((first, second), (second, first)):
         if not json_schema(read).incompatibilities(json_schema(written)):
             reader, writer = jsonschema.Draft7Validator(read), jsonschema.Draft7Validator(written)
-            for value in (drawing.draw_json_value(random, written) for _ in range(10)):
+            for value in (random_schemas.draw_json_value(random, written) for _ in range(10)):
                 assert reader.is_valid(value) or not writer.is_valid(value), value
 
 
@@ -144,7 +146,7 @@ def message_of(schema: Schema) -> Any:
 @drawn
 @given(randoms)
 def test_protobuf_values_come_back_with_the_text_and_with_the_descriptor(random: Random) -> None:
-    file = drawing.draw_proto(random)
+    file = random_schemas.draw_proto(random)
     schema, value = proto(file.text()), file.value(random)
     from_descriptor = parse("PROTOBUF", schema.formatted("serialized"))
     assert from_descriptor.normalized() == schema.normalized()
@@ -157,8 +159,8 @@ def test_protobuf_values_come_back_with_the_text_and_with_the_descriptor(random:
 @given(randoms)
 def test_protobuf_reads_with_a_compatible_schema_and_loses_no_field(random: Random) -> None:
     """The exception: a reader does not see a repeated number in a field without a label."""
-    first = drawing.draw_proto(random)
-    second = drawing.changed_proto(random, first)
+    first = random_schemas.draw_proto(random)
+    second = random_schemas.changed_proto(random, first)
     for read, written in ((first, second), (second, first)):
         reader, writer = proto(read.text()), proto(written.text())
         if not reader.incompatibilities(writer):

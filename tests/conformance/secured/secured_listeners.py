@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.conformance.client import Client, Closed, Connection
-from tests.conformance.secured.rights import NEEDS, acls_of
+from tests.conformance.secured.minimal_acls import NEEDS, acls_of
 from tests.support.certificate_files import NAME_RULE, CertificateFolder
 from tests.support.ports import free_ports
 from tests.support.sasl import HASHES, ITERATIONS, Exchange, salted, scram

@@ -1,4 +1,4 @@
-"""Asks Apache Kafka's assignors. `python -m tests.oracle.groups.asking` records answers for the unit tests."""
+"""Asks Apache Kafka's assignors. `python -m tests.oracle.groups.kafka_assignors` records answers for the unit tests."""
 
 from __future__ import annotations
 

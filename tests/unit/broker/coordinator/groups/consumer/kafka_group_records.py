@@ -12,7 +12,7 @@ from protocol.coordinator.group import (
     ConsumerGroupTargetAssignmentMetadataKey,
     ConsumerGroupTargetAssignmentMetadataValue,
 )
-from tests.unit.broker.coordinator.groups.left_logs import EPOCH, NEW, Put
+from tests.unit.broker.coordinator.groups.kafka_logs import EPOCH, NEW, Put
 
 
 def consumer_group(group_id: str = NEW, members: int = 0, *, is_classic: bool = False) -> list[Put]:

@@ -6,7 +6,7 @@ import random
 from pathlib import Path
 from typing import Final
 
-from tests.oracle.compaction.both import DAY, KAFKAS, OURS, Both, Limits
+from tests.oracle.compaction.comparison import DAY, KAFKAS, OURS, Both, Limits
 from tests.oracle.storage.oracle import KafkaLog
 from tests.unit.protocol.records.test_legacy import message
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from config.authorizer import STANDARD
+from tests.conformance.acls.acl_cases import VISITS, acl, of_administrator
+from tests.conformance.acls.clients import Pair, grant
 from tests.conformance.brokers import PROPERTIES, Ports, warm_up
 from tests.conformance.client import Client
-from tests.conformance.rights.guests import Pair, grant
-from tests.conformance.rights.visits import VISITS, acl, of_administrator
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node

@@ -20,9 +20,9 @@ from protocol.coordinator.group import (
 )
 from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.groups.bench import T0, U0, WEEK_MS, now
-from tests.unit.broker.coordinator.groups.consumer.left_group import consumer_group
+from tests.unit.broker.coordinator.groups.consumer.kafka_group_records import consumer_group
 from tests.unit.broker.coordinator.groups.consumer.member import Member, described
-from tests.unit.broker.coordinator.groups.left_logs import EPOCH, NEW, SESSION_MS, started, written
+from tests.unit.broker.coordinator.groups.kafka_logs import EPOCH, NEW, SESSION_MS, started, written
 from tests.unit.broker.coordinator.groups.test_replay import offset
 
 PATTERN = (

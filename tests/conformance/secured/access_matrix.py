@@ -12,9 +12,9 @@ from tests.conformance.brokers import judge
 from tests.conformance.cases import Case, versions_of
 from tests.conformance.client import CLOSED, Client, Closed
 from tests.conformance.error_codes import NOT_ASKED_AT
-from tests.conformance.normal import Normaliser
-from tests.conformance.secured.answers import word
-from tests.conformance.secured.doors import DOORS, Door, House, Visitor, user
+from tests.conformance.normalization import Normaliser
+from tests.conformance.secured.response_summary import word
+from tests.conformance.secured.secured_listeners import DOORS, Door, House, Visitor, user
 from tests.conformance.test_shapes import REQUESTS, Scene, asks
 
 Words = dict[tuple[Door, Visitor], str]

@@ -19,7 +19,7 @@ from protocol.coordinator.streams_group import (
 )
 from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.groups.bench import PARTITION, T0, WEEK_MS, is_parked, now
-from tests.unit.broker.coordinator.groups.left_logs import EPOCH, NEW, SESSION_MS, Put, started, written
+from tests.unit.broker.coordinator.groups.kafka_logs import EPOCH, NEW, SESSION_MS, Put, started, written
 from tests.unit.broker.coordinator.groups.streams.member import Member, heartbeat, subtopology, topology
 from tests.unit.broker.coordinator.groups.test_replay import offset
 

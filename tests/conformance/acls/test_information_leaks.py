@@ -7,9 +7,9 @@ from collections.abc import Callable
 import pytest
 
 from protocol.acls import Operation, PatternType, Permission, ResourceType
+from tests.conformance.acls.acl_cases import Right
+from tests.conformance.acls.clients import Pair, Party
 from tests.conformance.records import batch
-from tests.conformance.rights.guests import Pair, Party
-from tests.conformance.rights.visits import Right
 from tests.conformance.test_streams_groups import holding
 from tests.conformance.transactions import producer
 
