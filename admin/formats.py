@@ -20,7 +20,6 @@ import msgspec
 from admin.times import time_text
 from client.errors import ClientError
 from protocol.errors import DecodeError
-from schemas.json_text import name_of_non_finite, shortest_float
 
 _UUID_TEXT: Final = re.compile(rb"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
@@ -87,6 +86,8 @@ def _text(data: bytes) -> str:
 
 
 def _number(layout: str, data: bytes) -> int | float | str:
+    from schemas.json_text import name_of_non_finite, shortest_float
+
     size = struct.calcsize(layout)
     if len(data) != size:
         raise FormatError(f"a number of {size * 8} bits has {size} bytes, and this has {len(data):,}")

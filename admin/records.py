@@ -14,6 +14,8 @@ class ProducerRecord(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     timestamp: int | None = None
+    line: int | None = None
+    """The line of the input, for errors, if it differs from the number of the record."""
 
 
 CREATE_TIME: Final = 1

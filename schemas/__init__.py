@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
-from schemas.errors import InvalidSchemaError, InvalidValueError, MissingReferenceError, shown
+from schemas.errors import InvalidSchemaError, InvalidValueError, MissingReferenceError, NotJsonError, shown
 from schemas.limits import check_size, translate_limit_errors
 from schemas.schema import Incompatibility, Schema
 
@@ -20,6 +20,7 @@ __all__ = [
     "InvalidSchemaError",
     "InvalidValueError",
     "MissingReferenceError",
+    "NotJsonError",
     "Schema",
     "parse",
 ]

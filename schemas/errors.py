@@ -3,9 +3,17 @@
 from __future__ import annotations
 
 import reprlib
+from decimal import Decimal
 
 _SHOWN_CHARACTERS = 100
-_SHORT = reprlib.Repr()
+
+
+class _ShortRepr(reprlib.Repr):
+    def repr_Decimal(self, number: Decimal, level: int) -> str:  # reprlib finds it by this name.
+        return str(number)[:_SHOWN_CHARACTERS]
+
+
+_SHORT = _ShortRepr()
 _SHORT.maxstring = _SHORT.maxother = _SHOWN_CHARACTERS
 _SHORT.maxlevel = 2
 
@@ -24,6 +32,14 @@ class MissingReferenceError(InvalidSchemaError):
 
 class InvalidValueError(ValueError):
     """A value or its bytes do not fit the schema, or are beyond a limit."""
+
+
+class NotJsonError(InvalidValueError):
+    """The text of a value is not JSON."""
+
+    def __init__(self, cause: str) -> None:
+        super().__init__(f"The value is not JSON: {cause}.")
+        self.cause = cause
 
 
 class MismatchError(Exception):

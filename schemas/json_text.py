@@ -21,6 +21,9 @@ _STRING = r'"(?:[^"\\]++|\\.)*+"?'
 _ALL_BUT_BRACKETS = re.compile(rf'{_STRING}|[^\[\]{{}}"]++', re.DOTALL)
 _STRING_OR_COMMENT = re.compile(rf"({_STRING})|//[^\n]*+|/\*.*?(?:\*/|\Z)", re.DOTALL)
 _ESCAPE = re.compile(r"\\\\|\\u(00[0-9a-f]{2})")
+_SINGLE = struct.Struct("<f")
+SINGLE_OVERFLOW = 2.0**128 - 2.0**103
+"""From here on, a number is rounded to infinity in 32 bits."""
 _STEPS = {"{": 1, "[": 1, "}": -1, "]": -1}
 
 
@@ -60,12 +63,15 @@ def name_of_non_finite(value: float) -> str:
 def shortest_float(value: float) -> float:
     """The shortest decimal that gives the same 32 bits: 0.1, not 0.10000000149011612."""
     try:
-        bits = struct.pack("<f", value)
-        (exact,) = struct.unpack("<f", bits)
-        candidates = (float(f"{exact:.{digits}g}") for digits in range(6, 10))
-        return next((each for each in candidates if struct.pack("<f", each) == bits), value)
+        bits = _SINGLE.pack(value)
     except OverflowError:
         return value
+    (exact,) = _SINGLE.unpack(bits)
+    for layout in ("%.6g", "%.7g", "%.8g", "%.9g"):
+        candidate = float(layout % exact)
+        if abs(candidate) < SINGLE_OVERFLOW and _SINGLE.pack(candidate) == bits:
+            return candidate
+    return value
 
 
 def without_comments(text: str) -> str:

@@ -27,6 +27,7 @@ MAX_VALUE_PARTS = 1_000_000
 CONTAINER_PARTS = 4
 # A long name is one byte or none in the data, but it is repeated in the JSON.
 CHARACTERS_PER_PART = 32
+_TOO_MANY_PARTS = f"The value has more than the limit of {MAX_VALUE_PARTS:,} parts."
 
 T = TypeVar("T")
 # A recursive function as a generator: it yields each call of its own kind and is sent the result. `finish` runs it.
@@ -57,7 +58,11 @@ def comparison_budget() -> Budget:
 
 
 def value_budget() -> Budget:
-    return Budget(MAX_VALUE_PARTS, f"The value has more than the limit of {MAX_VALUE_PARTS:,} parts.")
+    return Budget(MAX_VALUE_PARTS, _TOO_MANY_PARTS)
+
+
+def too_many_parts() -> LimitExceededError:
+    return LimitExceededError(_TOO_MANY_PARTS)
 
 
 def check_depth(depth: int, subject: str) -> None:
@@ -83,15 +88,21 @@ def check_definitions(count: int) -> None:
         raise LimitExceededError(f"The schema has more than the limit of {MAX_DEFINITIONS:,} definitions.")
 
 
+LIMIT_ERRORS = (LimitExceededError, MismatchError, RecursionError)
+
+
+def describe_limit_error(error: Exception) -> str:
+    # Libraries use more frames per level than this package, and the caller may already have used many.
+    is_stack = isinstance(error, RecursionError)
+    return "The nesting is deeper than the limit of Python's stack." if is_stack else str(error)
+
+
 @contextmanager
 def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
     try:
         yield
-    except (LimitExceededError, MismatchError) as over:
-        raise error(str(over)) from None
-    except RecursionError:
-        # Libraries use more frames per level than this package, and the caller may already have used many.
-        raise error("The nesting is deeper than the limit of Python's stack.") from None
+    except LIMIT_ERRORS as over:
+        raise error(describe_limit_error(over)) from None
 
 
 def finish(walk: Walk[T]) -> T:

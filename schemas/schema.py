@@ -7,8 +7,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple, Self
 
+from schemas import json_values
 from schemas.errors import InvalidSchemaError, InvalidValueError
-from schemas.limits import MAX_INCOMPATIBILITIES, MAX_REFERENCES, LimitExceededError, translate_limit_errors
+from schemas.field_types import FieldType
+from schemas.limits import (
+    LIMIT_ERRORS,
+    MAX_INCOMPATIBILITIES,
+    MAX_REFERENCES,
+    LimitExceededError,
+    describe_limit_error,
+    translate_limit_errors,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +95,14 @@ class Schema(ABC):
         `message` names the Protobuf message; the default is the first. Avro takes plain JSON and Avro's JSON encoding.
         Where a value can be read as either, `avro_json` says that it is the latter.
         """
-        with translate_limit_errors(InvalidValueError):
+        try:  # A context manager would cost as much as a small record.
             return self._encode(value, message, avro_json)
+        except LIMIT_ERRORS as error:
+            raise InvalidValueError(describe_limit_error(error)) from None
+
+    def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
+        """Like `encode`, for JSON text. No number passes through a float. Raises NotJsonError, too."""
+        return self.encode(json_values.load(text), message, avro_json=avro_json)
 
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
         """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValueError.
@@ -95,8 +110,22 @@ class Schema(ABC):
         `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
         branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
         """
-        with translate_limit_errors(InvalidValueError):
+        try:
             return self._decode(bytes(data), avro_json)
+        except LIMIT_ERRORS as error:
+            raise InvalidValueError(describe_limit_error(error)) from None
+
+    def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
+        """Like `decode`, but returns JSON text on one line, which `encode_json` turns into the same value again."""
+        return json_values.dump(self.decode(data, avro_json=avro_json))
+
+    @abstractmethod
+    def value_type(self, message: str | None = None) -> FieldType:
+        """The type of the whole value. `value_type().at(path)` is that of a field. Raises InvalidValueError."""
+
+    def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
+        """Splits the result of `encode` after Protobuf's message indexes, which go with the schema's id."""
+        return b"", data
 
     def message_of(self, data: bytes) -> str | None:
         """The name of the Protobuf message in bytes that `decode` has taken, for `encode`."""

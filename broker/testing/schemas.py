@@ -11,7 +11,7 @@ from broker.testing.errors import ConversionError
 from client.errors import ClientError
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, Definition, Registry
-from client.schemas.serde import Serde
+from client.schemas.serde import Serde, Target
 
 
 def convert(request: Decode | Encode) -> bytes:
@@ -20,12 +20,14 @@ def convert(request: Decode | Encode) -> bytes:
         try:
             if isinstance(request, Decode):
                 return Serde(registry).read(request.data).json
-            return Serde(registry).encode_json(request.json, _schema_id(registry, request), request.message)
+            return Serde(registry).encode(request.json, _target(registry, request))
         except ClientError as error:
             raise ConversionError(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
 
 
-def _schema_id(registry: Registry, request: Encode) -> int:
+def _target(registry: Registry, request: Encode) -> Target:
     if request.schema is None:
-        return registry.version(request.subject).id
-    return registry.register(request.subject, Definition(request.schema, language_of(request.schema) or AVRO))
+        version = registry.version(request.subject)
+        return Target(version.id, version.subject, request.message)
+    schema_id = registry.register(request.subject, Definition(request.schema, language_of(request.schema) or AVRO))
+    return Target(schema_id, request.subject, request.message)

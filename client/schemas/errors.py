@@ -36,3 +36,7 @@ class SerializationError(ClientError):
 
 class InvalidJsonError(SerializationError):
     """The text of a value is not JSON."""
+
+
+class UnknownSchemaError(SerializationError):
+    """Data names a schema that is not available. It may only look as if it had one."""

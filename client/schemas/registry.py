@@ -17,6 +17,7 @@ from client.schemas.access import Access
 from client.schemas.cache import Cache
 from client.schemas.errors import REFERENCE_EXISTS, RegistryRefusedError, RegistryUnavailableError, UnusableSchemaError
 from client.schemas.transport import Transport
+from client.schemas.wire import SchemaId
 
 if TYPE_CHECKING:
     from schemas import Schema
@@ -79,6 +80,10 @@ class _SubjectVersion(msgspec.Struct):
     version: int
 
 
+class _ContextId(msgspec.Struct):
+    context: str
+
+
 class _Config(msgspec.Struct, rename="camel"):
     compatibility_level: str | None = None
 
@@ -87,7 +92,7 @@ class Registry:
     def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
         """`url` may be a comma-separated list. Raises ClientError for an invalid URL."""
         self._transport = Transport(url, access, timeout_s)
-        self._schemas: Cache[int, Schema] = Cache(CACHED_CHARACTERS)
+        self._schemas: Cache[tuple[SchemaId, str | None], Schema] = Cache(CACHED_CHARACTERS)
 
     def __enter__(self) -> Registry:
         return self
@@ -103,27 +108,48 @@ class Registry:
         """The address, without a password."""
         return self._transport.url
 
-    def definition(self, schema_id: int) -> Definition:
-        return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}")
+    def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
+        """Each context has its own ids. The registry finds the context from `subject`, even if that names none."""
+        if isinstance(schema_id, str):
+            return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
+        return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}", subject=subject or "")
 
-    def schema(self, schema_id: int) -> Schema:
-        """Returns the parsed schema of an id. Raises UnusableSchemaError, too."""
-        schema = self._schemas.get(schema_id)
+    def schema(self, schema_id: SchemaId, subject: str | None = None) -> Schema:
+        """Returns the parsed schema of an id or a GUID. Raises UnusableSchemaError, too."""
+        schema = self.cached(schema_id, subject)
         if schema is None:
+            definition = self.definition(schema_id, subject)
             resolving = _ReferenceResolver(self)
-            schema = resolving.parsed(self.definition(schema_id))
-            self._schemas.put(schema_id, schema, max(resolving.characters, LEAST_WEIGHT))
+            context = self._context_of(schema_id, subject) if definition.references else ""
+            schema = resolving.parsed(definition, context)
+            self._schemas.put(_cache_key(schema_id, subject), schema, max(resolving.characters, LEAST_WEIGHT))
         return schema
 
-    def cached(self, schema_id: int) -> Schema | None:
+    def cached(self, schema_id: SchemaId, subject: str | None = None) -> Schema | None:
         """Returns the parsed schema of an id if that takes no request."""
-        return self._schemas.get(schema_id)
+        return self._schemas.get(_cache_key(schema_id, subject))
 
-    def parsed(self, definition: Definition, *, is_new: bool = False) -> Schema:
+    def _context_of(self, schema_id: SchemaId, subject: str | None) -> str:
+        """Returns the prefix of the context in which a schema's references count."""
+        if isinstance(schema_id, str):
+            contexts = self._ask(list[_ContextId], "GET", f"/schemas/guids/{_part(schema_id)}/ids")
+            return "" if not contexts or contexts[0].context == "." else f":{contexts[0].context}:"
+        if subject is None or context_prefix(subject):
+            return context_prefix(subject or "")
+        try:
+            path = f"/schemas/ids/{schema_id}/versions"
+            places = self._ask(list[_SubjectVersion], "GET", path, subject=subject, deleted=True)
+        except RegistryRefusedError as error:
+            if error.status not in (403, 404, 405):
+                raise
+            return ""  # Some registries lack this call, or allow it to fewer users.
+        return context_prefix(places[0].subject) if places else ""
+
+    def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
         """Parses a schema, and fetches its references for that. Raises UnusableSchemaError, too.
 
         A schema that `is_new` must not have the faults that older registries accepted."""
-        return _ReferenceResolver(self).parsed(definition, is_new=is_new)
+        return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 
     def places(self, schema_id: int) -> list[tuple[str, int]]:
         """Returns the subjects and versions that have an id."""
@@ -228,18 +254,24 @@ class _ReferenceResolver:
         """None marks a version whose own references are being fetched."""
         self.characters = 0
 
-    def parsed(self, definition: Definition, depth: int = 0, *, is_new: bool = False) -> Schema:
+    def parsed(self, definition: Definition, context: str, depth: int = 0, *, is_new: bool = False) -> Schema:
         from schemas import InvalidSchemaError, parse
 
         self.characters += len(definition.schema)
-        references = self._references(definition.references or (), depth + 1)
+        references = self._references(definition.references or (), context, depth + 1)
         try:
             return parse(definition.schema_type, definition.schema, references, stored=not is_new)
         except InvalidSchemaError as error:
             raise UnusableSchemaError(str(error)) from None
 
-    def _references(self, references: Sequence[Reference], depth: int) -> Mapping[str, Schema]:
-        return {each.name: self._resolve_reference(each.subject, each.version, depth) for each in references}
+    def _references(self, references: Sequence[Reference], context: str, depth: int) -> Mapping[str, Schema]:
+        """A subject that names no context is in that of the schema that refers to it."""
+        return {
+            each.name: self._resolve_reference(
+                each.subject if context_prefix(each.subject) else context + each.subject, each.version, depth
+            )
+            for each in references
+        }
 
     def _resolve_reference(self, subject: str, version: int, depth: int) -> Schema:
         if (subject, version) not in self._parsed:
@@ -249,11 +281,20 @@ class _ReferenceResolver:
                 )
             self._parsed[subject, version] = None
             definition = self._registry.version(subject, version, deleted=version > 0)
-            self._parsed[subject, version] = self.parsed(definition, depth)
+            self._parsed[subject, version] = self.parsed(definition, context_prefix(definition.subject), depth)
         schema = self._parsed[subject, version]
         if schema is None:
             raise UnusableSchemaError(f"The references of version {version} of {subject} lead back to it")
         return schema
+
+
+def context_prefix(subject: str) -> str:
+    """Returns `:.team:` for `:.team:orders`, and nothing for a subject that names no context."""
+    return subject[: subject.find(":", 1) + 1] if subject.startswith(":.") else ""
+
+
+def _cache_key(schema_id: SchemaId, subject: str | None) -> tuple[SchemaId, str | None]:
+    return schema_id, None if isinstance(schema_id, str) else subject
 
 
 def _part(name: str | int) -> str:

@@ -1,6 +1,6 @@
 """Converts keys and values between Confluent's wire format and JSON. A `Serde` is thread-safe.
 
-`decode` is for callers that do not know whether a record has a schema. It never fails, and limits its requests:
+`decode` is for callers that do not know whether a record has a schema. It limits its requests:
 
     a registry that is down or refuses    is not called for PAUSE_S
     an unknown id                         is not requested again for PAUSE_S
@@ -11,19 +11,23 @@
 
 from __future__ import annotations
 
-import json
 import math
 import time
-from collections.abc import Callable, Hashable
-from decimal import Decimal
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 
 from client.errors import ClientError
 from client.schemas.cache import Cache
-from client.schemas.errors import InvalidJsonError, RegistryRefusedError, SerializationError, UnusableSchemaError
-from client.schemas.wire import HEAD_BYTES, framed, schema_id_in
+from client.schemas.errors import (
+    InvalidJsonError,
+    RegistryRefusedError,
+    SerializationError,
+    UnknownSchemaError,
+    UnusableSchemaError,
+)
+from client.schemas.wire import HEADERS, Headers, SchemaId, Source, framed, schema_header, unframed
 
 if TYPE_CHECKING:
     from client.schemas.registry import Registry
@@ -36,27 +40,37 @@ MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
 
 
-class _Fraction(Decimal):
-    def __repr__(self) -> str:
-        return str(self)  # Errors show it as the user wrote it.
-
-
-_PLAIN: Final = msgspec.json.Decoder()
-_EXACT: Final = msgspec.json.Decoder(float_hook=_Fraction)
-
-
 class Decoded(NamedTuple):
-    value: Any
-    """As `json.loads` would return it."""
-    schema_id: int
+    json: bytes
+    """One line of JSON, with all digits."""
+    schema_id: SchemaId
     schema_type: str
+    message: str | None = None
+    """The name of the Protobuf message, unless it is the file's first."""
 
     @property
-    def json(self) -> bytes:
-        try:
-            return msgspec.json.encode(self.value)
-        except UnicodeError:
-            return json.dumps(self.value).encode()  # It can escape half of a surrogate pair.
+    def value(self) -> Any:
+        """As `json.loads` would return it, but a number that a float would change is a Decimal."""
+        from schemas.json_values import load_plain
+
+        return load_plain(self.json)
+
+    @property
+    def json_with_message(self) -> bytes:
+        """The JSON for a copy, which also names its Protobuf message."""
+        if self.message is None or not self.json.startswith(b"{") or self.json.startswith(b'{"@type"'):
+            return self.json
+        return b'{"@type":"%b"%b%b' % (self.message.encode(), b"" if self.json == b"{}" else b",", self.json[1:])
+
+
+class Target(NamedTuple):
+    """The schema to encode with."""
+
+    schema_id: SchemaId
+    subject: str | None = None
+    """It determines the context of the id."""
+    message: str | None = None
+    """The Protobuf message; the default is the first."""
 
 
 class Serde:
@@ -75,85 +89,119 @@ class Serde:
         self.registry = registry
         self._warn = warn
         self._clock = clock
-        self._down_until = -math.inf
-        self._unknown_until: Cache[int, float] = Cache(REMEMBERED_MAX)
-        self._misses_paid: Cache[Hashable, float] = Cache(REMEMBERED_MAX)
+        self._down = (-math.inf, "")
+        """The time until which the registry is not called, and the cause."""
+        self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
+        self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
         """For each source, the time at which it will have regained all its free misses."""
 
-    def decode(self, data: bytes | None, source: Hashable = None) -> Decoded | None:
-        """Returns None if the data's schema is unavailable, or the data does not match it.
-
-        `source` names one kind of data, such as a topic's keys, so that odd keys do not stop values from being decoded.
-        """
-        schema_id = schema_id_in(data)
-        schema = None if schema_id is None else self._schema(schema_id, source)
-        if data is None or schema_id is None or schema is None:
-            return None
+    def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
+        """Returns None if the data names no schema, its schema is unavailable, or the data does not fit it."""
         try:
-            return self._decode_payload(data, schema_id, schema)
+            return self.decode_or_explain(data, source, headers)
         except SerializationError:
             return None
 
-    def read(self, data: bytes) -> Decoded:
+    def decode_or_explain(
+        self, data: bytes | None, source: Source | None = None, headers: Headers = ()
+    ) -> Decoded | None:
+        """Returns None if the data names no schema. Raises SerializationError with any other cause."""
+        found = None if data is None else unframed(data, source and schema_header(source.part, headers))
+        return None if found is None else self._decode_payload(*found, self._schema(found[0], source))
+
+    def read(self, data: bytes, source: Source | None = None, headers: Headers = ()) -> Decoded:
         """Raises SerializationError, or the errors of the registry."""
-        schema_id = schema_id_in(data)
-        if schema_id is None:
+        found = unframed(data, source and schema_header(source.part, headers))
+        if found is None:
             raise SerializationError("it does not begin with a zero byte and a schema's id")
-        return self._decode_payload(data, schema_id, self.registry.schema(schema_id))
-
-    def encode(self, value: Any, schema_id: int, message: str | None = None) -> bytes:
-        """`message` names a Protobuf message; the default is the first. Raises SerializationError or a registry
-        error."""
-        from schemas import InvalidValueError
-
         try:
-            return framed(schema_id, self.registry.schema(schema_id).encode(value, message, avro_json=self._avro_json))
-        except InvalidValueError as error:
+            schema = self.registry.schema(found[0], source and source.subject)
+        except RegistryRefusedError as error:
+            if error.status != 404:
+                raise
+            raise UnknownSchemaError(_no_such_schema(found[0])) from None
+        return self._decode_payload(*found, schema)
+
+    def encode(self, text: bytes, target: Target) -> bytes:
+        """Returns the wire format of JSON text. Raises SerializationError, or the errors of the registry."""
+        return framed(target.schema_id, self._encode_payload(text, target)[1])
+
+    def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
+        """Like `encode`, for the `key` or `value` of a record with headers. Returns the data and the headers.
+
+        Consumers prefer a header that names the schema. So a record with such a header names its schema there."""
+        header = schema_header(part, headers)
+        if header is None and isinstance(target.schema_id, int):
+            return self.encode(text, target), headers
+        schema, payload = self._encode_payload(text, target)
+        indexes, data = schema.split_indexes(payload)
+        named = (HEADERS[part], framed(self._guid_for(schema, header) or target.schema_id, indexes))
+        return data, [named if each[0] == named[0] else each for each in headers] if header else [*headers, named]
+
+    def _guid_for(self, schema: Schema, header: bytes | None) -> str | None:
+        """Returns the GUID in a header if it stands for this schema."""
+        try:
+            guid, _ = unframed(b"", header) or (None, None)
+            is_same = isinstance(guid, str) and self._schema(guid, None).text == schema.text
+        except SerializationError:
+            return None
+        return str(guid) if is_same and not schema.references else None
+
+    def _encode_payload(self, text: bytes, target: Target) -> tuple[Schema, bytes]:
+        schema = self.registry.schema(target.schema_id, target.subject)
+        try:
+            return schema, schema.encode_json(text, target.message, avro_json=self._avro_json)
+        except ValueError as error:
+            from schemas import NotJsonError
+
+            if isinstance(error, NotJsonError):
+                raise InvalidJsonError(f"it is not JSON in UTF-8 ({error.cause})") from None
             raise SerializationError(str(error)) from None
 
-    def encode_json(self, text: bytes, schema_id: int, message: str | None = None) -> bytes:
-        """Like `encode`, for JSON text. Avro decimals keep all their digits."""
-        is_avro = self.registry.schema(schema_id).schema_type == "AVRO"
-        return self.encode(value_of(text, is_exact=is_avro), schema_id, message)
-
-    def _decode_payload(self, data: bytes, schema_id: int, schema: Schema) -> Decoded:
-        from schemas import InvalidValueError
-
+    def _decode_payload(self, schema_id: SchemaId, payload: bytes, schema: Schema) -> Decoded:
         try:
-            return Decoded(schema.decode(data[HEAD_BYTES:], avro_json=self._avro_json), schema_id, schema.schema_type)
-        except InvalidValueError as error:
+            json = schema.decode_json(payload, avro_json=self._avro_json)
+        except ValueError as error:
             raise SerializationError(f"it does not fit schema {schema_id}: {error}") from None
+        message = schema.message_of(payload)
+        return Decoded(json, schema_id, schema.schema_type, None if message == schema.name else message)
 
-    def _schema(self, schema_id: int, source: Hashable) -> Schema | None:
-        schema = self.registry.cached(schema_id)
+    def _schema(self, schema_id: SchemaId, source: Source | None) -> Schema:
+        """Raises SerializationError."""
+        subject = source and source.subject
+        schema = self.registry.cached(schema_id, subject)
         if schema is not None:
             return schema
         now = self._clock()
         paid = max(self._misses_paid.get(source) or now, now)
-        until = max(self._down_until, self._unknown_until.get(schema_id) or now, paid - (MISSES_FREE - 1) * MISS_S)
-        if now < until:
-            return None
+        too_many = (paid - (MISSES_FREE - 1) * MISS_S, "too many records name schemas that the registry lacks")
+        for until, cause in (self._down, self._unknown.get((schema_id, source)) or (now, ""), too_many):
+            if now < until:
+                raise UnknownSchemaError(cause)
         try:
-            return self.registry.schema(schema_id)
+            return self.registry.schema(schema_id, subject)
         except ClientError as error:
             is_unknown = isinstance(error, RegistryRefusedError) and error.status == 404
-            if is_unknown or isinstance(error, UnusableSchemaError):
-                self._unknown_until.put(schema_id, now + PAUSE_S)
+            is_unusable = isinstance(error, UnusableSchemaError)
+            failure = UnusableSchemaError(f"Schema {schema_id}: {error}") if is_unusable else error
+            cause = _no_such_schema(schema_id) if is_unknown else str(failure)
+            if is_unknown or is_unusable:
+                self._unknown.put((schema_id, source), (now + PAUSE_S, cause))
                 self._misses_paid.put(source, paid + MISS_S)
             else:
-                self._down_until = self._clock() + PAUSE_S
+                self._down = (self._clock() + PAUSE_S, cause)
             if not is_unknown:
-                self._warn(
-                    UnusableSchemaError(f"Schema {schema_id}: {error}")
-                    if isinstance(error, UnusableSchemaError)
-                    else error
-                )
-            return None
+                self._warn(failure)
+            raise UnknownSchemaError(cause) from None
 
 
-def value_of(text: bytes, *, is_exact: bool = False) -> Any:
-    """Reads JSON. With `is_exact`, fractions are Decimal. Raises InvalidJsonError."""
+def _no_such_schema(schema_id: SchemaId) -> str:
+    return f"the registry has no schema {schema_id}"
+
+
+def value_of(text: bytes) -> Any:
+    """Reads JSON that is expected to be a string. Raises InvalidJsonError."""
     try:
-        return (_EXACT if is_exact else _PLAIN).decode(text)
-    except (msgspec.DecodeError, UnicodeError, RecursionError, ArithmeticError) as error:
+        return msgspec.json.decode(text)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise InvalidJsonError(f"it is not JSON in UTF-8 ({error})") from None

@@ -1,23 +1,79 @@
-"""Confluent's wire format: a zero byte, the schema's id in four bytes (big-endian), then the payload. Pure."""
+"""Confluent's wire format: a zero byte, the schema's id in four bytes (big-endian), then the payload. Pure.
+
+Confluent 8 may name the schema in a record header instead, and by its GUID: the byte 1, then 16 bytes. Protobuf's
+message indexes follow the id or the GUID, also in a header. Counterpart: DualSchemaIdDeserializer.
+"""
 
 from __future__ import annotations
 
-from typing import Final
+import re
+import uuid
+from collections.abc import Sequence
+from typing import Final, NamedTuple, TypeAlias
+
+from client.schemas.errors import SerializationError
 
 MAGIC: Final = b"\0"
+GUID_MAGIC: Final = b"\1"
 HEAD_BYTES: Final = 5
+GUID_HEAD_BYTES: Final = 17
 ID_MAX: Final = 2**31 - 1
+HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
+_GUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+
+SchemaId: TypeAlias = int | str
+"""An id, which counts within one context, or a GUID."""
+Headers: TypeAlias = Sequence[tuple[str, bytes | None]]
 
 
-def framed(schema_id: int, payload: bytes) -> bytes:
+class Source(NamedTuple):
+    """The keys or the values of a topic."""
+
+    topic: str
+    part: str
+
+    @property
+    def subject(self) -> str:
+        return f"{self.topic}-{self.part}"
+
+
+def is_guid(text: str) -> bool:
+    return _GUID.fullmatch(text) is not None
+
+
+def framed(schema_id: SchemaId, payload: bytes) -> bytes:
+    if isinstance(schema_id, str):
+        return GUID_MAGIC + uuid.UUID(schema_id).bytes + payload
     return MAGIC + schema_id.to_bytes(4, "big") + payload
 
 
 def schema_id_in(data: bytes | None) -> int | None:
-    """Returns the id that a key or a value names; None if it is not in the wire format.
+    """Returns the id that a key or a value begins with; None if it is not in the wire format.
 
     Registries count ids from 1. So small numbers of eight bytes, which are common keys, name no id."""
     if not data or data[0] or len(data) < HEAD_BYTES:
         return None
     schema_id = int.from_bytes(data[1:HEAD_BYTES], "big")
     return schema_id if 0 < schema_id <= ID_MAX else None
+
+
+def schema_header(part: str, headers: Headers) -> bytes | None:
+    """Returns the header that names the schema of a record's key or value. As in Java, the last one counts."""
+    name = HEADERS[part]
+    return next((value for each, value in reversed(headers) if each == name), None) if headers else None
+
+
+def names_schema(data: bytes | None, headers: Headers, part: str) -> bool:
+    return data is not None and (schema_id_in(data) is not None or schema_header(part, headers) is not None)
+
+
+def unframed(data: bytes, header: bytes | None = None) -> tuple[SchemaId, bytes] | None:
+    """Returns the schema that the data or its header names, and the payload. Raises SerializationError."""
+    if header is None:
+        schema_id = schema_id_in(data)
+        return None if schema_id is None else (schema_id, data[HEAD_BYTES:])
+    if header.startswith(GUID_MAGIC) and len(header) >= GUID_HEAD_BYTES:
+        return str(uuid.UUID(bytes=bytes(header[1:GUID_HEAD_BYTES]))), header[GUID_HEAD_BYTES:] + data
+    if (schema_id := schema_id_in(header)) is None:
+        raise SerializationError("its schema header has neither an id nor a GUID")
+    return schema_id, header[HEAD_BYTES:] + data

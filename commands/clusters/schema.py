@@ -213,8 +213,8 @@ def _check_compatibility(registry: Registry, options: argparse.Namespace, *, is_
         with prefix_errors(options.file):
             verdict = check(registry, options.subject, definition, options.version)
         return verdict.is_compatible, [] if verdict.is_compatible else reasons_of(verdict)
-    try:
-        registry.parsed(definition, is_new=True)  # Registries disagree about a subject without versions.
+    try:  # Registries disagree about a subject without versions.
+        registry.parsed(definition, options.subject, is_new=True)
     except UnusableSchemaError as error:
         raise ClientError(f"{options.file}: {error}") from None
     return True, []

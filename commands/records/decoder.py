@@ -1,4 +1,4 @@
-"""Decodes keys and values that have a schema id into JSON. Others pass through after a check of their first byte."""
+"""Decodes keys, values and headers by their schemas, or in the formats that the user chose."""
 
 from __future__ import annotations
 
@@ -7,10 +7,14 @@ import sys
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+import msgspec
+
+from admin import formats
 from admin.columns import Data, Records
 from client.errors import ClientError
 from client.escaping import escape
-from client.schemas.wire import schema_id_in
+from client.schemas.errors import SerializationError, UnknownSchemaError
+from client.schemas.wire import Headers, Source, names_schema
 from commands.records.printer import Print
 from commands.schemas.locator import registry_of, with_remedy
 from protocol.records.record import Header
@@ -20,28 +24,80 @@ if TYPE_CHECKING:
 
 TIMEOUT_S: Final = 5.0
 WARNINGS_MAX: Final = 10
+_WITHOUT_DIGITS: Final = str.maketrans("", "", "0123456789")
+"""Causes that differ only in their numbers are of one kind."""
 
 
 class RecordDecoder:
-    def __init__(self, options: argparse.Namespace) -> None:
-        """Raises ClientError if `--decode` is given and no registry is known."""
+    """Data that cannot be decoded stays as it is, and gets a warning with the cause."""
+
+    def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
+        """Raises ClientError if `--decode` is given and no registry is known.
+
+        With `is_copy`, a value names its Protobuf message. With `quotes_text`, a format's text becomes a JSON string.
+        """
         self._options = options
+        self._uses_schemas = uses_schemas
+        self._is_copy = is_copy
+        self._quotes_text = quotes_text
         self._warned: set[str] = set()
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
     def before(self, print_records: Print) -> Print:
         return lambda records: print_records(_DecodedRecords(records, self))
 
-    def column(self, column: list[Data], topic: str, part: str) -> list[Data]:
-        return [data if not data or data[0] else self._decode(data, topic, part) for data in column]
+    def column(self, records: Records, part: str) -> list[Data]:
+        column, source = records.keys() if part == "key" else records.values(), Source(records.partition.topic, part)
+        name = getattr(self._options, f"{part}_format") or (self._uses_schemas and formats.default_for(source.topic))
+        if name:
+            keys = records.keys() if part == "value" else [None] * len(column)
+            return [
+                self._format(name, data, key, records, at, part)
+                for at, (data, key) in enumerate(zip(column, keys, strict=True))
+            ]
+        if not self._uses_schemas:
+            return column
+        return [
+            data
+            if data is None or not (headers or data[:1] == b"\0")
+            else self._decode(data, source, headers, records, at)
+            for at, (data, headers) in enumerate(zip(column, records.headers(), strict=True))
+        ]
 
-    def _decode(self, data: bytes, topic: str, part: str) -> bytes:
-        if schema_id_in(data) is None or self._serde is None:
+    def headers(self, records: Records) -> list[list[Header]]:
+        chosen = dict(self._options.header_format)
+        if not chosen:
+            return records.headers()
+        return [
+            [
+                (name, self._format(chosen.get(name, chosen.get(None)), data, None, records, at, f"header {name}"))
+                for name, data in headers
+            ]
+            for at, headers in enumerate(records.headers())
+        ]
+
+    def _format(self, name: str | None, data: Data, key: Data, records: Records, at: int, part: str) -> Data:
+        if name is None or data is None:
             return data
-        decoded = self._serde.decode(data, (topic, part))
-        if decoded is None and self._options.decode and not self._warned:
-            self._warn(f"A {part} of {topic} names schema {schema_id_in(data)}, which is unknown or does not match it")
-        return data if decoded is None else decoded.json
+        try:
+            value = formats.decode(name, data, key=key)
+        except formats.FormatError as error:
+            self._warn_about(records, at, part, f"is not {name}: {error}")
+            return data
+        is_bare = isinstance(value, str) and not (self._quotes_text and part in ("key", "value"))
+        return value.encode() if is_bare else msgspec.json.encode(value)
+
+    def _decode(self, data: bytes, source: Source, headers: Headers, records: Records, at: int) -> bytes:
+        if not names_schema(data, headers, source.part) or self._serde is None:
+            return data
+        try:
+            decoded = self._serde.decode_or_explain(data, source, headers)
+        except SerializationError as error:
+            # Without `--decode`, a number that looks like an unknown id is no news.
+            if self._options.decode or not isinstance(error, UnknownSchemaError):
+                self._warn_about(records, at, source.part, f"names a schema, but {error}")
+            return data
+        return data if decoded is None else decoded.json_with_message if self._is_copy else decoded.json
 
     @cached_property
     def _serde(self) -> Serde | None:
@@ -49,15 +105,24 @@ class RecordDecoder:
 
         try:
             registry = self._registry or registry_of(self._options, TIMEOUT_S)
-            return Serde(registry, lambda error: self._warn(with_remedy(error)))
+            return Serde(registry, self._warn_about_registry)
         except ClientError as error:
-            self._warn(str(error))
+            self._warn(str(error), str(error))
             return None
 
-    def _warn(self, cause: str) -> None:
-        if cause not in self._warned and len(self._warned) < WARNINGS_MAX:
-            self._warned.add(cause)
-            print(f"WARN Some records are not decoded. {escape(cause)}", file=sys.stderr, flush=True)
+    def _warn_about_registry(self, error: ClientError) -> None:
+        self._warn(f"names a schema, but {error}".translate(_WITHOUT_DIGITS), with_remedy(error))
+
+    def _warn_about(self, records: Records, at: int, part: str, predicate: str) -> None:
+        if (kind := predicate.translate(_WITHOUT_DIGITS)) not in self._warned and len(self._warned) <= WARNINGS_MAX:
+            self._warn(kind, f"The {part} at offset {records.offsets()[at]} of {records.partition} {predicate}")
+
+    def _warn(self, kind: str, cause: str) -> None:
+        """Prints one warning for each kind of cause."""
+        if kind not in self._warned and len(self._warned) <= WARNINGS_MAX:
+            self._warned.add(kind)
+            text = cause if len(self._warned) <= WARNINGS_MAX else "Further causes are not shown."
+            print(f"WARN Some records are not decoded. {escape(text)}", file=sys.stderr, flush=True)
 
 
 class _DecodedRecords(Records):
@@ -73,10 +138,10 @@ class _DecodedRecords(Records):
         return self._records.timestamps()
 
     def keys(self) -> list[Data]:
-        return self._decoding.column(self._records.keys(), self.partition.topic, "key")
+        return self._decoding.column(self._records, "key")
 
     def values(self) -> list[Data]:
-        return self._decoding.column(self._records.values(), self.partition.topic, "value")
+        return self._decoding.column(self._records, "value")
 
     def headers(self) -> list[list[Header]]:
-        return self._records.headers()
+        return self._decoding.headers(self._records)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import json
 import sys
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 from admin.records import ProducerRecord
@@ -12,33 +14,41 @@ from client.errors import ClientError
 from client.escaping import escape
 from client.schemas.errors import InvalidJsonError, SerializationError
 from client.schemas.registry import Registry
-from client.schemas.serde import Serde
+from client.schemas.serde import Serde, Target
+from client.schemas.wire import Headers, Source
 from commands.clusters.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of
+from schemas.field_types import FieldType
 
 
-class _Encoder(NamedTuple):
+class PartEncoder(NamedTuple):
+    """Encodes keys, or values."""
+
     serde: Serde
-    schema_id: int
-    message: str | None
+    target: Target
+    part: str
 
-    def value(self, data: bytes) -> bytes:
+    def value_type(self) -> FieldType:
+        """Raises ClientError."""
         try:
-            return self.serde.encode_json(data, self.schema_id, self.message)
-        except InvalidJsonError as error:
-            raise SerializationError(f"{error}; each record must be one line, as `jq -c` writes it") from None
+            return self.serde.registry.schema(self.target.schema_id, self.target.subject).value_type(
+                self.target.message
+            )
+        except ValueError as error:
+            raise ClientError(str(error)) from None
 
-    def key(self, data: bytes) -> bytes:
-        """Users write a string key without its quotes."""
+    def encode(self, data: bytes, headers: Headers) -> tuple[bytes, Headers]:
         try:
-            return self.serde.encode_json(data, self.schema_id, self.message)
+            return self.serde.encode_part(data, self.target, self.part, headers)
         except SerializationError as error:
-            try:
-                return self.serde.encode(data.decode(), self.schema_id, self.message)
-            except (SerializationError, UnicodeError):
-                raise error from None
+            if self.part == "key":  # Users write a string key without its quotes.
+                with suppress(SerializationError, UnicodeError):
+                    return self.serde.encode_part(json.dumps(data.decode()).encode(), self.target, self.part, headers)
+            elif isinstance(error, InvalidJsonError):
+                raise SerializationError(f"{error}; each record must be one line, as `jq -c` writes it") from None
+            raise
 
 
 class RecordEncoder:
@@ -47,22 +57,26 @@ class RecordEncoder:
         with open_registry(options) as registry:
             key = (options.key_schema, options.key_subject, options.key_schema_id, options.key_message)
             value = (options.schema, options.subject, options.schema_id, options.message)
-            self._key = _encoder(options, registry, "key", *key) if any(key) else None
-            self._value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
+            self.key = _encoder(options, registry, "key", *key) if any(key) else None
+            self.value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
     def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
         """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
         for number, record in enumerate(records, 1):
             key, value, part = record.key, record.value, "key"
-            if self._value and not key and value is not None and not value.strip():
+            headers: Headers = record.headers
+            if self.value and not key and value is not None and not value.strip():
                 continue
             try:
-                key = self._key.key(key) if self._key and key is not None else key
+                if self.key and key is not None:
+                    key, headers = self.key.encode(key, headers)
                 part = "value"
-                value = self._value.value(value) if self._value and value is not None else value
+                if self.value and value is not None:
+                    value, headers = self.value.encode(value, headers)
             except SerializationError as error:
-                raise ClientError(f"Record {number}: its {part} does not match the schema: {error}") from None
-            yield record._replace(key=key, value=value)
+                where = f"Line {record.line}" if record.line else f"Record {number}"
+                raise ClientError(f"{where}: its {part} does not match the schema: {error}") from None
+            yield record._replace(key=key, value=value, headers=list(headers))
 
 
 def _encoder(
@@ -73,26 +87,28 @@ def _encoder(
     subject: str | None,
     schema_id: int | None,
     message: str | None,
-) -> _Encoder:
+) -> PartEncoder:
     if schema_id is not None and (file or subject):
         usage_error(options, f"the {part}s have a schema's id, and a file or a subject as well")
+    subject = subject or (options.topic and Source(options.topic, part).subject)
     if schema_id is None:
-        if not (subject or options.topic):
+        if not subject:
             usage_error(options, f"the schema of the {part}s needs a TOPIC, or its subject")
-        subject = subject or f"{options.topic}-{part}"
-        schema_id = (
-            version_of(registry, subject).id if file is None else _register_schema(registry, subject, file, options)
-        )
-    registry.schema(schema_id)  # Fail now, so that the first record is not blamed.
-    return _Encoder(Serde(registry), schema_id, message)
+        if file is None:
+            version = version_of(registry, subject)
+            schema_id, subject = version.id, version.subject
+        else:
+            schema_id, subject = _register_schema(registry, subject, file, options)
+    registry.schema(schema_id, subject)  # Fail now, so that the first record is not blamed.
+    return PartEncoder(Serde(registry, avro_json=options.avro_json), Target(schema_id, subject, message), part)
 
 
-def _register_schema(registry: Registry, subject: str, file: str, options: argparse.Namespace) -> int:
+def _register_schema(registry: Registry, subject: str, file: str, options: argparse.Namespace) -> tuple[int, str]:
     definition = read_schema(file, options.type)
     with prefix_errors(file):
         known = registry.look_up(subject, definition)  # A lookup needs no write permission.
     if known is not None:
-        return known.id
+        return known.id, known.subject
     schema_id = register(registry, subject, definition, file)
     print(escape(f"Registered {file} under {subject} with id {schema_id}."), file=sys.stderr)
-    return schema_id
+    return schema_id, subject

@@ -27,6 +27,9 @@ def add_encoding(parser: argparse.ArgumentParser) -> None:
         group.add_argument(
             f"{prefix}message", metavar="NAME", help=f"Protobuf's message of {part}s (default: the first)"
         )
+    group.add_argument(
+        "--avro-json", action="store_true", help="the input is in Avro's JSON encoding: a decimal is its bytes"
+    )
     add_type(group)
     add_registry(group)
 

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
+
+import msgspec
 
 from client.schemas.cache import Cache
-from client.schemas.errors import RegistryRefusedError, SerializationError
 from client.schemas.registry import LATEST, Definition, Registry, Version
-from client.schemas.serde import Serde
-from client.schemas.wire import schema_id_in
+from client.schemas.serde import Serde, Target
+from client.schemas.wire import Headers, Source
 from gateway.http.api import ApiError
-from gateway.rest.errors import BAD_REQUEST, NOT_FOUND, SERIALIZATION_FAILED
+from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
 
 CACHED_S: Final = 60.0
 """How long a resolved schema is cached. The latest version is never cached."""
@@ -40,6 +41,10 @@ class ResolvedSchema(NamedTuple):
     id: int
     schema_type: str
 
+    @property
+    def target(self) -> Target:
+        return Target(self.id, self.subject)
+
 
 class Subjects:
     def __init__(self, registry: Registry, clock: Callable[[], float] = time.monotonic) -> None:
@@ -60,17 +65,14 @@ class Subjects:
             self._chosen.put(choice, (self._clock() + CACHED_S, chosen), weight)
         return chosen
 
-    def value_of(self, data: bytes) -> Any:
+    def value_of(self, data: bytes, source: Source, headers: Headers) -> msgspec.Raw:
         """Returns the JSON of a key or a value. Raises SerializationError, or an unavailable registry's error."""
-        try:
-            return self.serde.read(data).value
-        except RegistryRefusedError as error:
-            if error.status != NOT_FOUND:
-                raise
-            raise SerializationError(f"the registry has no schema {schema_id_in(data)}") from None
+        return msgspec.Raw(self.serde.read(data, source, headers).json)
 
     def _query_registry(self, choice: SchemaSelector) -> Version:
-        definition = choice.definition if choice.schema_id is None else self._registry.definition(choice.schema_id)
+        definition = choice.definition
+        if choice.schema_id is not None:
+            definition = self._registry.definition(choice.schema_id, choice.subject or f"{choice.topic}-{choice.part}")
         subject = choice.subject or self._subject(choice, definition)
         if definition is None:
             return self._registry.version(subject, LATEST if choice.version is None else choice.version)

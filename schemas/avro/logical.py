@@ -5,13 +5,18 @@ from __future__ import annotations
 import math
 import re
 import uuid
+from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
+from schemas.avro.binary import Input, long_bytes, read_bytes, read_long
 from schemas.avro.types import Type
+from schemas.errors import MismatchError
+from schemas.json_values import MAX_DIGITS, exact, is_number, parse_number
 
-_DIGITS = {"millis": 3, "micros": 6, "nanos": 9}
+FRACTION_DIGITS = {"millis": 3, "micros": 6, "nanos": 9}
 _CARRIERS = {
     "decimal": ("bytes", "fixed"),
     "big-decimal": ("bytes",),
@@ -20,15 +25,20 @@ _CARRIERS = {
     "date": ("int",),
     "time-millis": ("int",),
     "time-micros": ("long",),
-    **{f"{local}timestamp-{unit}": ("long",) for local in ("", "local-") for unit in _DIGITS},
+    **{f"{local}timestamp-{unit}": ("long",) for local in ("", "local-") for unit in FRACTION_DIGITS},
 }
 _SIZES = {"uuid": 16, "duration": 12}
 _EPOCH = datetime(1970, 1, 1)  # noqa: DTZ001  # Local timestamps have no zone.
-_SECOND = timedelta(seconds=1)
-_FRACTION = re.compile(r"[.,](\d+)")
-_DECIMAL = re.compile(r"[-+]?\d+(\.\d+)?([eE][-+]?\d{1,4})?", re.ASCII)
-# Longer decimals stay bytes: the time to convert them grows with the square of their length.
-_MAX_DECIMAL_DIGITS = 1_000
+_EPOCH_UTC = _EPOCH.replace(tzinfo=UTC)
+_EPOCH_DAY = _EPOCH.toordinal()
+_DAYS = range(date.min.toordinal() - _EPOCH_DAY, date.max.toordinal() - _EPOCH_DAY + 1)
+_DAY_S = 86_400
+_FRACTION = re.compile(r"(?:(?<=:\d\d:\d\d)|(?<=\d{6}))[.,](\d+)", re.ASCII)
+_DECIMAL = re.compile(r"[-+]?(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d{1,4})?", re.ASCII)
+_NUMERIC = re.compile(r"[-+]?[.,]?\d[\d.,]*+(?:[eE][-+]?\d{1,4})?", re.ASCII)
+"""Text that a person may mean as a number."""
+_BINARY = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+"""Characters that no person types."""
 
 
 def logical_type(type_: Type) -> str | None:
@@ -46,79 +56,192 @@ def logical_type(type_: Type) -> str | None:
     return name
 
 
-def readable(type_: Type, raw: Any) -> str | None:
-    """The text for an integer or for bytes. None means that there is none, as for a date after the year 9999."""
+def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | None:
+    """Returns the function that gives the text of a type's integer or bytes, if the type has such a text.
+
+    The function returns None for a value without one, such as a date after the year 9999."""
     name = logical_type(type_) or ""
+    if avro_json:
+        return _padded_if_numeric if name == "decimal" and type_.kind == "bytes" else None
+    if name == "decimal":
+        return partial(_decimal_text, type_.properties.get("scale", 0)) if _is_short(type_) else None
+    if name == "big-decimal":
+        return _big_decimal_text
+    if name == "uuid" and type_.kind == "fixed":
+        return lambda raw: str(uuid.UUID(bytes=raw))
+    if name == "date":
+        return lambda days: date.fromordinal(days + _EPOCH_DAY).isoformat() if days in _DAYS else None
+    return _time_reader(name) if "time" in name else None
+
+
+def text_parser(type_: Type, avro_json: bool) -> Callable[[Any], Any] | None:
+    """Returns the function that gives the integer or the bytes for a readable value, if the type has such values.
+
+    The function returns other values unchanged, and raises MismatchError."""
+    name = logical_type(type_) or ""
+    if name == "decimal":
+        return _DecimalParser(type_, avro_json).parse
+    if name == "big-decimal":
+        return _big_decimal_bytes
+    if name == "uuid" and type_.kind == "fixed":
+        return _uuid_bytes
+    if name == "date":
+        return _days
+    return partial(_time_number, name, FRACTION_DIGITS[name.rpartition("-")[2]]) if "time" in name else None
+
+
+def _uuid_bytes(value: Any) -> Any:
     try:
-        if name == "decimal":
-            return _decimal_text(type_, raw)
-        if name == "uuid":
-            return str(uuid.UUID(bytes=raw))
-        if name == "date":
-            return (_EPOCH + timedelta(days=raw)).date().isoformat()
-        if "time" in name:
-            return _time_text(name, raw)
-    except OverflowError:
-        pass
-    return None
+        return uuid.UUID(value).bytes if isinstance(value, str) and len(value) != _SIZES["uuid"] else value
+    except ValueError:
+        raise MismatchError("is not a uuid", value) from None
 
 
-def underlying(type_: Type, value: Any) -> Any:
-    """The integer or the bytes for a readable value; any other value stays. Raises ValueError with the cause."""
-    name = logical_type(type_) or ""
-    if name == "decimal" and not isinstance(value, bool) and isinstance(value, int | float | str | Decimal):
-        return _decimal_bytes(type_, str(value)) if _DECIMAL.fullmatch(str(value)) else value
+def _days(value: Any) -> Any:
+    try:
+        return date.fromisoformat(value).toordinal() - _EPOCH_DAY if isinstance(value, str) else value
+    except ValueError:
+        raise MismatchError("is not a date in the form of ISO 8601, such as 2026-01-31", value) from None
+
+
+def _time_reader(name: str) -> Callable[[int], str | None]:
+    digits = FRACTION_DIGITS[name.rpartition("-")[2]]
+    per_second, is_of_day = 10**digits, name.startswith("time-")
+    allowed = range(_DAY_S) if is_of_day else range(_DAYS.start * _DAY_S, _DAYS.stop * _DAY_S)
+    layout = f"%s.%0{digits}d{'Z' if name.startswith('timestamp-') else ''}"
+
+    def read(raw: int) -> str | None:
+        seconds, fraction = divmod(raw, per_second)
+        if seconds not in allowed:
+            return None
+        moment = _EPOCH + timedelta(0, seconds)
+        return layout % ((moment.time() if is_of_day else moment).isoformat(), fraction)
+
+    return read
+
+
+def _time_number(name: str, digits: int, value: Any) -> Any:
     if not isinstance(value, str):
         return value
+    # Python's own classes stop at microseconds, and take the fraction of an hour or a minute for that of a second.
+    found = _FRACTION.search(value)
+    fraction, whole = (found[1].rstrip("0"), value[: found.start()] + value[found.end() :]) if found else ("", value)
     try:
-        if name == "uuid" and type_.kind == "fixed" and len(value) != type_.size:
-            return uuid.UUID(value).bytes
-        if name == "date":
-            return (date.fromisoformat(value) - _EPOCH.date()).days
-        return _time_number(name, value) if "time" in name else value
-    except (ValueError, OverflowError):
-        raise ValueError(f"is not a {name}" + ("" if name == "uuid" else " in the form of ISO 8601")) from None
+        if len(fraction) > digits or "." in whole or "," in whole:
+            raise ValueError
+        is_of_day = name.startswith("time-")
+        moment = datetime.combine(_EPOCH, time.fromisoformat(whole)) if is_of_day else datetime.fromisoformat(whole)
+    except ValueError:
+        raise MismatchError(f"is not a {name} in the form of ISO 8601", value) from None
+    if name.startswith("timestamp-") != (moment.tzinfo is not None):
+        cause = f"has a time zone, unlike a {name}" if moment.tzinfo else "has no time zone: add Z or an offset"
+        raise MismatchError(cause, value)
+    since = moment - (_EPOCH_UTC if moment.tzinfo else _EPOCH)
+    return (since.days * _DAY_S + since.seconds) * 10**digits + int(fraction.ljust(digits, "0"))
 
 
-def _time_text(name: str, raw: int) -> str | None:
-    digits = _DIGITS[name.rpartition("-")[2]]
-    seconds, fraction = divmod(raw, 10**digits)
-    moment = _EPOCH + timedelta(seconds=seconds)
-    if name.startswith("time-"):
-        return f"{moment.time().isoformat()}.{fraction:0{digits}}" if moment.date() == _EPOCH.date() else None
-    return f"{moment.isoformat()}.{fraction:0{digits}}{'' if name.startswith('local-') else 'Z'}"
+def _is_short(decimal: Type) -> bool:
+    """Longer decimals stay bytes."""
+    return bool(max(decimal.properties["precision"], decimal.size) <= MAX_DIGITS)
 
 
-def _time_number(name: str, text: str) -> int:
-    digits = _DIGITS[name.rpartition("-")[2]]
-    # Python's own classes stop at microseconds.
-    fraction = found[1].rstrip("0") if (found := _FRACTION.search(text)) else ""
-    whole = _FRACTION.sub("", text, count=1)
-    if name.startswith("time-"):
-        moment = datetime.combine(_EPOCH, time.fromisoformat(whole))
-    else:
-        moment = datetime.fromisoformat(whole)
-    if len(fraction) > digits or (moment.tzinfo and not name.startswith("timestamp-")):
-        raise ValueError(text)
-    if moment.tzinfo:
-        moment = moment.astimezone(UTC).replace(tzinfo=None)
-    return int((moment - _EPOCH) // _SECOND * 10**digits + int(fraction.ljust(digits, "0")))
-
-
-def _decimal_text(type_: Type, raw: bytes) -> str | None:
-    if not raw or max(len(raw), type_.properties["precision"]) > _MAX_DECIMAL_DIGITS:
+def _decimal_text(scale: int, raw: bytes) -> str | None:
+    if not 0 < len(raw) <= MAX_DIGITS:
         return None
-    unscaled, scale = int.from_bytes(raw, signed=True), type_.properties.get("scale", 0)
-    return format(Decimal(f"{unscaled}E-{scale}"), "f")
+    unscaled = int.from_bytes(raw, signed=True)
+    if not scale:
+        return str(unscaled)
+    digits = str(abs(unscaled)).zfill(scale + 1)
+    return f"{'-' if unscaled < 0 else ''}{digits[:-scale]}.{digits[-scale:]}"
 
 
-def _decimal_bytes(type_: Type, text: str) -> bytes:
-    precision, scale = type_.properties["precision"], type_.properties.get("scale", 0)
-    if max(len(text), precision, type_.size) > _MAX_DECIMAL_DIGITS:
-        raise ValueError(f"is a decimal beyond the limit of {_MAX_DECIMAL_DIGITS:,} digits")
-    numerator, denominator = Decimal(text).as_integer_ratio()
-    unscaled, rest = divmod(numerator * 10**scale, denominator)
-    if rest or abs(unscaled) >= 10**precision:
-        raise ValueError(f"does not fit a decimal of {precision} digits with {scale} after the point")
-    size = type_.size or max(unscaled, ~unscaled).bit_length() // 8 + 1
-    return bytes(unscaled.to_bytes(size, signed=True))
+def _padded_if_numeric(raw: bytes) -> str | None:
+    """A leading zero byte keeps the value of bytes such as "1", and tells them from the number 1."""
+    text = raw.decode("latin-1")
+    return f"\0{text}" if _NUMERIC.fullmatch(text) else None
+
+
+def _signed_bytes(number: int, size: int = 0) -> bytes:
+    return number.to_bytes(size or max(number, ~number).bit_length() // 8 + 1, signed=True)
+
+
+def _as_decimal(value: Any) -> Decimal | None:
+    if isinstance(value, str):
+        return parse_number(value) if _DECIMAL.fullmatch(value) else None
+    number = Decimal(exact(value)) if is_number(value) else None
+    return parse_number(str(number)) if number is not None and number.is_finite() else None
+
+
+class _DecimalParser:
+    """A string may be the digits of a decimal, or its bytes as in Avro's JSON encoding. Neither is ever guessed."""
+
+    def __init__(self, type_: Type, avro_json: bool) -> None:
+        self._avro_json = avro_json
+        self._size = type_.size
+        self._precision, self._scale = type_.properties["precision"], type_.properties.get("scale", 0)
+        self._is_short = _is_short(type_)
+        self._end, self._factor = (10**self._precision, 10**self._scale) if self._is_short else (0, 0)
+
+    def parse(self, value: Any) -> Any:
+        if isinstance(value, str) and self._avro_json:
+            return self._parse_avro_json(value)
+        if (number := _as_decimal(value)) is not None:
+            return self._bytes_of(number, value)
+        if isinstance(value, str) and _BINARY.search(value) and (raw := self._fitting_bytes(value)) is not None:
+            return raw
+        raise MismatchError("is not a decimal number such as 19.99", value)
+
+    def _parse_avro_json(self, text: str) -> bytes:
+        is_padded = text.startswith("\0") and not self._size and _NUMERIC.fullmatch(text, 1)
+        raw = self._fitting_bytes(text[1:] if is_padded else text)
+        if raw is None:
+            if (number := _as_decimal(text)) is None:
+                raise MismatchError(f"is neither a number nor the bytes of a decimal of {self._precision} digits", text)
+            return self._bytes_of(number, text)
+        if _NUMERIC.fullmatch(text):
+            raise MismatchError(
+                f"may be digits, or the bytes of {_decimal_text(self._scale, raw)}: write the number without quotes",
+                text,
+            )
+        return raw
+
+    def _fitting_bytes(self, text: str) -> bytes | None:
+        try:
+            raw = text.encode("latin-1")
+        except UnicodeEncodeError:
+            return None
+        fits = not self._is_short or abs(int.from_bytes(raw, signed=True)) < self._end
+        return raw if raw and fits and self._size in (0, len(raw)) else None
+
+    def _bytes_of(self, number: Decimal, value: Any) -> bytes:
+        if not self._is_short:
+            raise MismatchError(f"is a decimal beyond the limit of {MAX_DIGITS:,} digits", value)
+        numerator, denominator = number.as_integer_ratio()
+        unscaled, rest = divmod(numerator * self._factor, denominator)
+        if rest or abs(unscaled) >= self._end:
+            cause = f"does not fit a decimal of {self._precision} digits with {self._scale} after the point"
+            raise MismatchError(cause, value)
+        return _signed_bytes(unscaled, self._size)
+
+
+def _big_decimal_text(raw: bytes) -> str | None:
+    """A big-decimal holds the unscaled number as Avro's bytes, and then its scale as an int."""
+    source = Input(raw)
+    try:
+        unscaled, scale = read_bytes(source, 0), read_long(source, 0)
+    except MismatchError:
+        return None
+    if source.position < len(raw) or not 0 < len(unscaled) <= MAX_DIGITS // 4 or abs(scale) > MAX_DIGITS // 4:
+        return None
+    return str(Decimal(f"{int.from_bytes(unscaled, signed=True)}E{-scale}"))
+
+
+def _big_decimal_bytes(value: Any) -> Any:
+    number = _as_decimal(value)
+    if number is None:
+        if isinstance(value, str) and _big_decimal_text(value.encode("latin-1", "replace")) is not None:
+            return value
+        raise MismatchError("is not a decimal number such as 19.99", value)
+    sign, digits, exponent = number.as_tuple()
+    unscaled = _signed_bytes(int(Decimal((sign, digits, 0))))
+    return long_bytes(len(unscaled)) + unscaled + long_bytes(-int(exponent))

@@ -6,10 +6,14 @@ from collections.abc import Mapping
 from typing import Any, Self
 
 from schemas import json_text
-from schemas.avro import compatibility, values
+from schemas.avro import compatibility
+from schemas.avro.decoder import Decoder
+from schemas.avro.encoder import Encoder, Form
+from schemas.avro.field_types import field_type
 from schemas.avro.parser import Parser, check_same
 from schemas.avro.printer import print_schema
 from schemas.avro.types import Type
+from schemas.field_types import FieldType
 from schemas.schema import Incompatibility, Schema, Sides
 
 
@@ -35,6 +39,11 @@ class AvroSchema(Schema):
         self.name = self._root.name or None
         self.field_names = tuple(self._root.fields)
         self.text = print_schema(self._root, self._known)
+        self._encoders = {False: Encoder(Form.PLAIN), True: Encoder(Form.AVRO_JSON)}
+        self._decoders = {False: Decoder(self._encoders[False]), True: Decoder(None)}
+
+    def value_type(self, message: str | None = None) -> FieldType:
+        return field_type(self._root)
 
     def _normalized(self) -> str:
         return print_schema(self._root, self._known, normalize=True)
@@ -46,7 +55,7 @@ class AvroSchema(Schema):
         return compatibility.incompatibilities(self._root, writer._root, sides)
 
     def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
-        return values.encode(self._root, value, avro_json)
+        return self._encoders[avro_json].encode(self._root, value)
 
     def _decode(self, data: bytes, avro_json: bool) -> Any:
-        return values.decode(self._root, data, avro_json)
+        return self._decoders[avro_json].decode(self._root, data)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from typing import Any
 from urllib.parse import unquote
 
@@ -23,6 +24,7 @@ from schemas.json_schema.documents import (
     joined,
 )
 from schemas.json_schema.patterns import Pattern, pattern_budget
+from schemas.json_values import as_integer, exact
 from schemas.limits import MAX_CONTAINERS, Budget, check_definitions
 
 TYPES = ("object", "array", "string", "number", "integer", "boolean", "null")
@@ -35,6 +37,7 @@ _SINCE = {
     **dict.fromkeys(("dependentRequired", "dependentSchemas", "maxContains", "minContains", "prefixItems"), 2019),
     **dict.fromkeys(("unevaluatedItems", "unevaluatedProperties", "$recursiveRef", "$dynamicRef"), 2019),
 }
+_ALL_DIGITS = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 _MISSING: Any = object()
 
 
@@ -65,14 +68,15 @@ def comparable(value: Any, budget: Budget | None = None) -> Hashable:
         return tuple([comparable(each, budget) for each in value])
     if isinstance(value, bool):
         return b"true" if value else b"false"
-    if isinstance(value, int) or (isinstance(value, float) and value.is_integer()):
-        # Integers can be chosen to have one hash, which would make a set of them quadratic.
-        return b"%x" % int(value)
+    if is_number(value):
+        # Numbers can be chosen to have one hash, which would make a set of them quadratic.
+        whole = as_integer(number := exact(value))
+        return str(_ALL_DIGITS.normalize(number)).encode() + b"f" if whole is None else b"%x." % whole
     return value  # type: ignore[no-any-return]
 
 
 def is_number(value: Any) -> bool:
-    return type(value) is int or (isinstance(value, float) and math.isfinite(value))
+    return type(value) is int or (isinstance(value, float) and math.isfinite(value)) or type(value) is Decimal
 
 
 def _are_strings(value: Any) -> bool:

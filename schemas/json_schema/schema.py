@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import json
+from codecs import BOM_UTF8
 from collections.abc import Mapping
 from typing import Any, Self
 
-import msgspec
-
-from schemas import json_text
-from schemas.errors import InvalidValueError
+from schemas import json_text, json_values
+from schemas.errors import InvalidValueError, NotJsonError
+from schemas.field_types import FieldType
 from schemas.json_schema import compatibility
 from schemas.json_schema.documents import Document
+from schemas.json_schema.field_types import field_type
 from schemas.json_schema.nodes import Linker
 from schemas.json_schema.validation import validate
-from schemas.limits import CONTAINER_PARTS, MAX_VALUE_PARTS
+from schemas.limits import CONTAINER_PARTS, MAX_VALUE_PARTS, translate_limit_errors
 from schemas.schema import Incompatibility, Schema, Sides
 
 _MAX_CONTAINERS = MAX_VALUE_PARTS // (1 + CONTAINER_PARTS)
@@ -43,21 +44,32 @@ class JsonSchema(Schema):
     def _incompatibilities(self, writer: Self, sides: Sides, lenient: bool) -> list[Incompatibility]:
         return compatibility.incompatibilities(self._graph.root, writer._graph.root, sides, lenient)
 
+    def value_type(self, message: str | None = None) -> FieldType:
+        return field_type(self._graph.root)
+
+    def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
+        """The schema validates the text, and its numbers stay as written."""
+        with translate_limit_errors(InvalidValueError):
+            _check_nesting(text)
+            validate(self._graph, json_values.load(text))
+            return json_values.compact(text)
+
+    def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
+        """Like Confluent's deserializers by default, it does not validate, so every stored record can be read."""
+        with translate_limit_errors(InvalidValueError):
+            _check_nesting(data)
+            return json_values.compact(bytes(data).removeprefix(BOM_UTF8))
+
     def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
         try:
-            text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-            data = text.encode()
+            json.dumps(value, allow_nan=False, default=float)  # msgspec would write NaN as null.
         except (ValueError, TypeError) as error:
-            raise InvalidValueError(f"The value is not JSON: {error}.") from None
-        json_text.check_nesting(text, "value", _MAX_CONTAINERS)
-        validate(self._graph, value)
-        return data
+            raise NotJsonError(str(error)) from None
+        return self.encode_json(json_values.dump(value))
 
     def _decode(self, data: bytes, avro_json: bool) -> Any:
-        """Like Confluent's deserializers by default, it does not validate, so every stored record can be read."""
-        try:
-            text = data.decode("utf-8-sig")
-            json_text.check_nesting(text, "value", _MAX_CONTAINERS)
-            return msgspec.json.decode(text)
-        except (UnicodeDecodeError, msgspec.DecodeError) as error:
-            raise InvalidValueError(f"The value is not JSON: {error}.") from None
+        return json_values.load_plain(self.decode_json(data))
+
+
+def _check_nesting(text: bytes) -> None:
+    json_text.check_nesting(str(text, "latin-1"), "value", _MAX_CONTAINERS)

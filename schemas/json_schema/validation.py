@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable
+from decimal import Decimal
 from fractions import Fraction
 from typing import Any, TypeAlias
 
+from schemas import json_values
 from schemas.errors import MismatchError, shown
 from schemas.json_schema.documents import Resource
 from schemas.json_schema.nodes import Graph, Node, comparable, is_number
@@ -47,7 +49,7 @@ def validate(graph: Graph, value: Any) -> None:
 
 def exact(number: float) -> Fraction:
     """The decimal that was written, not its nearest binary fraction: 0.3 is a multiple of 0.1."""
-    return Fraction(number if isinstance(number, int) else float.__repr__(number))
+    return Fraction(json_values.exact(number))
 
 
 class _Validation:
@@ -222,7 +224,9 @@ class _Validation:
 
 def _check_bound(keyword: str, bound: float, value: Any) -> None:
     kind, holds = _BOUNDS[keyword]
-    if _IS[kind](value) and not holds(value if kind == "number" else len(value), bound):
+    if _IS[kind](value) and not holds(
+        json_values.exact(value) if kind == "number" else len(value), json_values.exact(bound)
+    ):
         raise MismatchError(f"breaks '{keyword}': {shown(bound)}", value)
 
 
@@ -231,7 +235,7 @@ _RULES: dict[str, tuple[Any, Callable[[_Validation, Node, Any, Any, Seen], None]
     "type": (object, _Validation.type),
     "enum": (object, _Validation.enum),
     "const": (object, _Validation.enum),
-    "multipleOf": (int | float, _Validation.multiple_of),
+    "multipleOf": (int | float | Decimal, _Validation.multiple_of),
     "pattern": (str, _Validation.pattern),
     "required": (dict, _Validation.required),
     "properties": (dict, _Validation.properties),

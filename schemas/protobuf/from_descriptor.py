@@ -13,7 +13,7 @@ from schemas.errors import InvalidSchemaError, shown
 from schemas.limits import MAX_VALUE_PARTS, checked_name
 from schemas.protobuf.descriptor_options import read_options
 from schemas.protobuf.elements import Block, Enum, Field, File, Message, Method, Ranges, Scope, Service
-from schemas.protobuf.parser import check_braces
+from schemas.protobuf.parser import NO_EDITIONS, check_braces
 from schemas.protobuf.wire import count_parts
 
 _FIELD: Any = descriptor_pb2.FieldDescriptorProto
@@ -29,6 +29,8 @@ def from_descriptor(data: bytes) -> File:
 
 
 def _file(given: Any) -> File:
+    if given.syntax not in ("", "proto2", "proto3") or given.HasField("edition"):
+        raise InvalidSchemaError(f"The descriptor has the syntax {shown(given.syntax)}: {NO_EDITIONS}.")
     syntax = given.syntax if given.syntax in ("proto2", "proto3") else None
     file = File(syntax=syntax, package=given.package and _name(given.package))
     public = set(given.public_dependency)
@@ -47,7 +49,7 @@ def _fill(scope: Scope, given: Any, messages: Any, is_proto3: bool, depth: int) 
     scope.enums = [_enum(each) for each in given.enum_type]
     extends: dict[str, Block] = {}
     for field in given.extension:
-        extends.setdefault(field.extendee, Block(_name(field.extendee))).fields.append(_field(field, is_proto3))
+        extends.setdefault(field.extendee, Block(_name(field.extendee))).fields.append(_field(field, is_proto3, scope))
     scope.extends = list(extends.values())
 
 
@@ -57,7 +59,7 @@ def _message(given: Any, is_proto3: bool, depth: int) -> Message:
     message.extensions = [Ranges([_range(each, 1)], read_options(each)) for each in given.extension_range]
     oneofs = [Block(_name(each.name), options=read_options(each)) for each in given.oneof_decl]
     for each in given.field:
-        field = _field(each, is_proto3)
+        field = _field(each, is_proto3, message)
         if not each.HasField("oneof_index") or each.proto3_optional:
             message.fields.append(field)
         elif 0 <= each.oneof_index < len(oneofs):
@@ -71,12 +73,19 @@ def _message(given: Any, is_proto3: bool, depth: int) -> Message:
     return message
 
 
-def _field(given: Any, is_proto3: bool) -> Field:
+def _field(given: Any, is_proto3: bool, scope: Scope) -> Field:
     label = _FIELD.Label.Name(given.label).removeprefix("LABEL_").lower()
     if is_proto3 and label != "repeated":
         label = "optional" if given.proto3_optional else None
     type_ = _name(given.type_name) if given.type_name else _FIELD.Type.Name(given.type).removeprefix("TYPE_").lower()
     field = Field(label, type_, _name(given.name), given.number, read_options(given))
+    if given.type == _FIELD.TYPE_GROUP:
+        # The text has the body of a group in its field, and the descriptor beside it.
+        field.type = type_.rpartition(".")[2]
+        field.group = next((each for each in scope.messages if each.name == field.type), None)
+        if field.group is None or is_proto3 or field.name != field.type.lower():
+            raise InvalidSchemaError(f"The field {shown(field.name)} is a group that proto2 cannot declare.")
+        scope.messages.remove(field.group)
     if given.HasField("default_value") and not is_proto3:
         field.default = _text(given.default_value)
     if given.HasField("json_name"):

@@ -30,6 +30,7 @@ from schemas.protobuf.tokens import Tokens
 
 # protoc stops at 32, and the library reads no descriptor with more than 100.
 MAX_BRACES = MAX_DEPTH // 4
+NO_EDITIONS = "editions are not supported; use the syntax proto2 or proto3"
 _LABELS = ("optional", "required", "repeated")
 
 
@@ -51,7 +52,7 @@ class _Parser:
     def file(self) -> File:
         tokens, file = self._tokens, self._file
         if tokens.text == "edition":
-            tokens.refuse("editions are not supported; use the syntax proto2 or proto3")
+            tokens.refuse(NO_EDITIONS)
         if tokens.skip("syntax"):
             tokens.expect("=")
             file.syntax = tokens.string("the syntax in quotes")

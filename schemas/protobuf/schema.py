@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self
 
 from schemas.errors import InvalidSchemaError
+from schemas.field_types import FieldType
 from schemas.protobuf import compatibility, well_known
 from schemas.protobuf.elements import File, inside
 from schemas.protobuf.names import Unit, VisibleNames
@@ -67,6 +68,13 @@ class ProtobufSchema(Schema):
 
     def message_of(self, data: bytes) -> str | None:
         return self._codec.message_of(data)
+
+    def value_type(self, message: str | None = None) -> FieldType:
+        return self._codec.value_type(message)
+
+    def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
+        size = self._codec.indexes_size(data)
+        return data[:size], data[size:]
 
     def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
         return self._codec.encode(value, message)

@@ -77,7 +77,7 @@ class Tokens:
     def name(self, what: str) -> str:
         """A qualified name may have whitespace around its dots."""
         name = self.word(what)
-        while name.endswith(".") and self.kind == "word":
+        while self.kind == "word" and (name.endswith(".") or self.text.startswith(".")):
             name = checked_name(name + self.take())
         return name
 

@@ -5,15 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from google.protobuf import descriptor_pool, json_format, message_factory
+from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.message import DecodeError, EncodeError
 
-from schemas.errors import InvalidValueError, shown
-from schemas.limits import MAX_VALUE_PARTS, check_depth
+from schemas.errors import InvalidValueError, MismatchError, shown
+from schemas.field_types import FieldType
+from schemas.limits import MAX_VALUE_PARTS
+from schemas.protobuf.descriptors import TYPE, UNKNOWN, WITH_OWN_JSON
 from schemas.protobuf.elements import Scope, inside
+from schemas.protobuf.field_types import message_type
 from schemas.protobuf.files import descriptors
+from schemas.protobuf.from_json import JsonParser, find_field
 from schemas.protobuf.names import Unit
-from schemas.protobuf.wire import ANY, MAX_MESSAGE_DEPTH, PartCounter, count_parts, packed_type, read_varint
+from schemas.protobuf.to_json import JsonPrinter
+from schemas.protobuf.wire import ANY, MAX_MESSAGE_DEPTH, count_parts, read_varint
 
 _CAUSE_CHARACTERS = 300
 
@@ -44,33 +49,37 @@ class Codec:
             self._classes[name] = message_factory.GetMessageClass(self._pool.FindMessageTypeByName(name))
         return self._classes[name]()
 
+    def value_type(self, name: str | None) -> FieldType:
+        return message_type(self._new(self._names[self._find(name)]).DESCRIPTOR)
+
     def encode(self, value: Any, name: str | None) -> bytes:
+        """The value's own `@type` overrides `name`."""
         indexes = self._find(name)
+        if isinstance(value, dict) and TYPE in value and self._names[indexes] != ANY:
+            value = dict(value)
+            name = str(value.pop(TYPE)).rpartition("/")[2]
+            indexes = self._find(name)
         message = self._new(self._names[indexes])
-        _count_json(message.DESCRIPTOR, value, PartCounter(MAX_VALUE_PARTS, "value"), 1, 1)
         try:
-            if not isinstance(value, dict) and not message.DESCRIPTOR.full_name.startswith("google.protobuf."):
-                raise TypeError(f"{shown(value)} is not an object")
-            json_format.ParseDict(value, message, descriptor_pool=self._pool, max_recursion_depth=MAX_MESSAGE_DEPTH)
-            return _index_bytes(indexes) + bytes(message.SerializeToString(deterministic=True))
-        except (
-            json_format.Error,
-            EncodeError,
-            TypeError,
-            ValueError,
-            AttributeError,
-            LookupError,
-            OverflowError,
-        ) as error:
+            JsonParser().fill(message, value)
+            if missing := message.FindInitializationErrors():
+                raise MismatchError("is required, but missing").at(missing[0])
+        except MismatchError as mismatch:
             others = " The schema has other messages: name one." if name is None and len(self._names) > 1 else ""
-            raise InvalidValueError(
-                f"The value is not a valid {shown(self._names[indexes])}: {_cause(error)}.{others}"
-            ) from None
+            raise InvalidValueError(f"{mismatch}{others if len(mismatch.steps) <= 1 else ''}") from None
+        try:
+            return _index_bytes(indexes) + bytes(message.SerializeToString(deterministic=True))
+        except (EncodeError, ValueError) as error:
+            raise _invalid(self._names[indexes], error) from None
 
     def message_of(self, data: bytes) -> str:
         return self._names[_read_indexes(data)[0]]
 
+    def indexes_size(self, data: bytes) -> int:
+        return _read_indexes(data)[1]
+
     def decode(self, data: bytes, json_names: bool) -> Any:
+        """The value names its message in `@type` if `encode` would take it for the file's first message."""
         try:
             indexes, start = _read_indexes(data)
         except DecodeError:
@@ -79,28 +88,18 @@ class Codec:
             raise InvalidValueError(
                 f"The value has the message indexes {shown(list(indexes))}, which the schema lacks."
             )
-        message = self._new(self._names[indexes])
+        name = self._names[indexes]
+        message = self._new(name)
         try:
             count_parts(message.DESCRIPTOR, data[start:], MAX_VALUE_PARTS, "value")
             message.ParseFromString(data[start:])
-            return json_format.MessageToDict(
-                message,
-                always_print_fields_with_no_presence=True,
-                preserving_proto_field_name=not json_names,
-                descriptor_pool=self._pool,
-            )
-        except (
-            json_format.Error,
-            DecodeError,
-            TypeError,
-            ValueError,
-            AttributeError,
-            LookupError,
-            OverflowError,
-        ) as error:
-            raise InvalidValueError(
-                f"The value is not a valid {shown(self._names[indexes])}: {_cause(error)}."
-            ) from None
+        except (DecodeError, UnicodeDecodeError) as error:
+            raise _invalid(name, error) from None
+        value = JsonPrinter(json_names=json_names).message(message)
+        if indexes == (0,) or name in WITH_OWN_JSON:
+            return value
+        first = self._new(self._names[0,]).DESCRIPTOR
+        return {TYPE: name, **value} if all(each == UNKNOWN or find_field(first, each) for each in value) else value
 
     def _find(self, name: str | None) -> tuple[int, ...]:
         if not self._names:
@@ -111,6 +110,10 @@ class Codec:
         if indexes is None:
             raise InvalidValueError(f"The schema has no message {shown(name)}; it has {shown(list(self._indexes))}.")
         return indexes
+
+
+def _invalid(name: str, error: Exception) -> InvalidValueError:
+    return InvalidValueError(f"The value is not a valid {shown(name)}: {_cause(error)}.")
 
 
 def _index_bytes(indexes: tuple[int, ...]) -> bytes:
@@ -134,28 +137,6 @@ def _read_indexes(data: bytes) -> tuple[tuple[int, ...], int]:
         number, position = read_varint(data, position)
         indexes.append((number >> 1) ^ -(number & 1))
     return tuple(indexes) or (0,), position
-
-
-def _count_json(descriptor: Any, value: Any, parts: PartCounter, messages: int, depth: int) -> None:
-    """The counterpart of `count_parts` for JSON. `descriptor` is None below a field that is no message."""
-    parts.budget.spend()
-    check_depth(depth, "value")
-    if isinstance(value, list):
-        for each in value:
-            _count_json(descriptor, each, parts, messages, depth + 1)
-    if not isinstance(value, dict):
-        return
-    if descriptor and descriptor.full_name == ANY:
-        if isinstance(value.get("value"), dict) and str(value.get("@type")).endswith(ANY):
-            return _count_json(descriptor, value["value"], parts, messages + 1, depth + 1)
-        descriptor = packed_type(descriptor, str(value.get("@type")))
-    if descriptor:
-        parts.add_message(descriptor, messages)
-    fields = {name: each for each in descriptor.fields for name in (each.name, each.json_name)} if descriptor else {}
-    is_map = descriptor and descriptor.GetOptions().map_entry
-    for key, each in value.items():
-        field = fields.get("value" if is_map else key)
-        _count_json(field and field.message_type, each, parts, messages + (not is_map), depth + 1)
 
 
 def _cause(error: Exception) -> str:

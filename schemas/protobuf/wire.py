@@ -64,7 +64,11 @@ def read_varint(data: bytes | memoryview, position: int) -> tuple[int, int]:
 
 def count_parts(descriptor: Any, data: bytes, limit: int, subject: str) -> None:
     """Raises LimitExceededError, or DecodeError."""
-    _count(descriptor, _fields(memoryview(data)), PartCounter(limit, subject), 1)
+    count_more_parts(descriptor, data, PartCounter(limit, subject), 1)
+
+
+def count_more_parts(descriptor: Any, data: bytes, parts: PartCounter, depth: int) -> None:
+    _count(descriptor, _fields(memoryview(data)), parts, depth)
 
 
 def _count(descriptor: Any, fields: Iterator[tuple[int, int, memoryview]], parts: PartCounter, depth: int) -> None:

@@ -40,7 +40,7 @@ def _check_schema(registry: Registry, subject: str, definition: Definition) -> d
     except RegistryRefusedError as error:
         if error.status != 404:
             raise
-        registry.parsed(definition)
+        registry.parsed(definition, subject)
         return {"verdict": "The schema is valid, and will be the first version of a new subject."}
     if known := registry.look_up(subject, definition):
         return {"faults": [f"The subject has this schema already, as version {known.version}."]}

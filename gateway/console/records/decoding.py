@@ -2,53 +2,60 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from client.errors import ClientError
-from client.schemas.serde import Serde
-from client.schemas.wire import schema_id_in
+from client.schemas.serde import Decoded, Serde
+from client.schemas.wire import Headers, SchemaId, Source, names_schema, schema_header, schema_id_in
 from protocol.records.record import Record
 
 
 class Json(bytes):
     """The JSON of a key or a value. It takes the place of the stored bytes in a record."""
 
-    schema_id: int
-    schema_type: str
+    decoded: Decoded
     stored: bytes
+
+    @property
+    def schema_id(self) -> SchemaId:
+        return self.decoded.schema_id
+
+    @property
+    def schema_type(self) -> str:
+        return self.decoded.schema_type
 
 
 class RecordDecoder:
     def __init__(self, serde: Serde, topic: str) -> None:
         self._serde = serde
-        self._topic = topic
+        self._keys, self._values = Source(topic, "key"), Source(topic, "value")
 
     def decoded(self, record: Record) -> Record:
         """Decodes the record in place and returns it. Data is unchanged if its schema is unavailable or does not
         match."""
-        if record.key and not record.key[0]:
-            record.key = self._json(record.key, "key")
-        if record.value and not record.value[0]:
-            record.value = self._json(record.value, "value")
+        headers = record.headers
+        if record.key is not None and (headers or record.key[:1] == b"\0"):
+            record.key = self._json(record.key, self._keys, headers)
+        if record.value is not None and (headers or record.value[:1] == b"\0"):
+            record.value = self._json(record.value, self._values, headers)
         return record
 
-    def why_not(self, data: bytes | None) -> str:
+    def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
         """Returns why data that names a schema was not decoded."""
-        if data is None or (schema_id := schema_id_in(data)) is None:
+        if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""
         try:
-            self._serde.read(data)
+            self._serde.read(data, self._keys if part == "key" else self._values, headers)
         except ClientError as error:
-            return f"The value begins like one with schema {schema_id}. {error}"
+            if schema_header(part, headers) is not None:
+                return f"A header names the schema of the {part}, but {error}"
+            return (
+                f"The {part} begins like one with schema {schema_id_in(data)}. {str(error)[0].upper()}{str(error)[1:]}"
+            )
         return ""
 
-    def _json(self, data: bytes, part: str) -> bytes:
-        found = self._serde.decode(data, (self._topic, part))
+    def _json(self, data: bytes, source: Source, headers: Headers) -> bytes:
+        found = self._serde.decode(data, source, headers)
         if found is None:
             return data
-        try:
-            json = Json(msgspec.json.encode(found.value))
-        except (UnicodeEncodeError, RecursionError):
-            return data
-        json.schema_id, json.schema_type, json.stored = found.schema_id, found.schema_type, data
+        json = Json(found.json)
+        json.decoded, json.stored = found, data
         return json

@@ -41,7 +41,7 @@ class Preview(NamedTuple):
     text: str
     size: int
     is_cut: bool = False
-    schema_id: int | None = None
+    schema_id: int | str | None = None
     schema_type: str = ""
     format: str = ""
     """The format that the user chose."""

@@ -139,7 +139,7 @@ def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str
     subjects = call.caller.subjects
     definition = None if schema is None or schema_id is not None else Definition(schema, SCHEMA_TYPES[format])
     chosen = subjects.chosen(SchemaSelector(call.name("topic"), name, schema_id, definition))
-    return _Part(name, lambda data: subjects.serde.encode_json(bytes(data), chosen.id), chosen.id)
+    return _Part(name, lambda data: subjects.serde.encode(bytes(data), chosen.target), chosen.id)
 
 
 def _refuse_without_schema(name: str) -> Any:

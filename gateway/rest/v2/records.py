@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from client.schemas.errors import SerializationError
+from client.schemas.wire import Headers, Source
 from gateway.http.api import ApiError, Request, Response
 from gateway.rest.callers import Caller
 from gateway.rest.errors import FORMAT_MISMATCH, UnreadableRecordError
@@ -57,27 +58,28 @@ def _check_accepted(request: Request, format: str) -> None:
         raise ApiError(FORMAT_MISMATCH, text)
 
 
-def _reader_of(format: str, caller: Caller) -> Callable[[bytes], object]:
+def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers], object]:
     """Returns a function that raises SerializationError for data in another format. Bytes go out in base64."""
     if format == BINARY:
-        return bytes
+        return lambda data, *_: bytes(data)
     if format == PLAIN_JSON:
-        return lambda data: msgspec.Raw(compact(data))
+        return lambda data, *_: msgspec.Raw(compact(data))
     return caller.subjects.value_of
 
 
-def _converter(read: Callable[[bytes], object]) -> Callable[[TopicPartition, Record], bytes]:
-    def read_key(key: bytes) -> object:
+def _converter(read: Callable[[bytes, Source, Headers], object]) -> Callable[[TopicPartition, Record], bytes]:
+    def read_key(key: bytes, topic: str, headers: Headers) -> object:
         """Keys are often plain strings or numbers, also beside values in another format."""
         try:
-            return read(key)
+            return read(key, Source(topic, "key"), headers)
         except SerializationError:
             return key
 
     def convert(partition: TopicPartition, record: Record) -> bytes:
-        key = None if record.key is None else read_key(record.key)
+        topic, headers = partition.topic, record.headers
+        key = None if record.key is None else read_key(record.key, topic, headers)
         try:
-            value = None if record.value is None else read(record.value)
+            value = None if record.value is None else read(record.value, Source(topic, "value"), headers)
             return msgspec.json.encode(_ConsumerRecord(partition.topic, key, value, partition.partition, record.offset))
         except (SerializationError, UnicodeError) as error:
             raise UnreadableRecordError(

@@ -149,8 +149,9 @@ class _Stream:
         fields: dict[str, Any] = {}
         try:
             given = decode_json(data, _Record)
-            key, value = self._bytes("key", given.key, fields), self._bytes("value", given.value, fields)
             headers = [(each.name, each.value) for each in given.headers or ()]
+            key = self._bytes("key", given.key, headers, fields)
+            value = self._bytes("value", given.value, headers, fields)
             timestamp = None if given.timestamp is None else milliseconds_of(given.timestamp)
             return _Converted(NewRecord(key, value, given.partition_id, headers, timestamp), fields)
         except ApiError as error:
@@ -158,7 +159,10 @@ class _Stream:
         except ClientError as error:
             return error
 
-    def _bytes(self, part: str, given: _Data | None, fields: dict[str, Any]) -> bytes | None:
+    def _bytes(
+        self, part: str, given: _Data | None, headers: list[tuple[str, bytes | None]], fields: dict[str, Any]
+    ) -> bytes | None:
+        """Also updates a header that names the schema."""
         if given is None or given.data == NULL:
             return None
         kind = (given.type or "").upper()
@@ -168,7 +172,7 @@ class _Stream:
                 fields[part] = {"type": kind, "size": len(data)}
                 return data
             chosen = self._choose(_choice(self._topic, part, kind, given))
-            data = self.caller.subjects.serde.encode_json(bytes(given.data), chosen.id)
+            data, headers[:] = self.caller.subjects.serde.encode_part(bytes(given.data), chosen.target, part, headers)
         except SerializationError as error:
             raise ApiError(BAD_REQUEST, f"{part}: {error}") from None
         fields[part] = {

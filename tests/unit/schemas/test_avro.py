@@ -211,7 +211,7 @@ def test_both_forms_of_json_go_in_and_come_out(node: Any, plain: Any, avro_json:
 
 
 def test_the_flag_decides_where_a_value_can_be_either_form() -> None:
-    assert (avro(MONEY).encode("1"), avro(MONEY).encode("1", avro_json=True)) == (b"\x02d", b"\x021")
+    assert (avro(MONEY).encode("1"), avro(MONEY).encode("\x001", avro_json=True)) == (b"\x02d", b"\x021")
     either = avro(["string", {"type": "map", "values": "string"}])
     assert (either.encode({"string": ""})[0], either.encode({"string": ""}, avro_json=True)[0]) == (2, 0)
 

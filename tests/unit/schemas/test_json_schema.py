@@ -116,7 +116,7 @@ def test_a_refused_value_is_told_its_field() -> None:
 
 def test_a_record_is_read_without_validation_but_must_be_json() -> None:
     assert json_schema(False).decode(b'{"a":1}') == {"a": 1}
-    for data in (b"", b"{", b"NaN", b"\xff", b"1e999"):
+    for data in (b"", b"{", b"NaN", b"\xff"):
         with pytest.raises(InvalidValueError, match="The value is not JSON"):
             json_schema(True).decode(data)
     with pytest.raises(InvalidValueError, match="The value is not JSON"):

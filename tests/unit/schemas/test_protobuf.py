@@ -306,10 +306,10 @@ def test_imported_messages_are_compared_and_a_message_may_not_move_to_an_import(
     assert error_types(ints, proto("message M { A a = 1; } message A { int32 n = 1; }")) == ["MESSAGE_REMOVED"]
 
 
-def test_confluents_rules_allow_a_repeated_number_to_lose_its_label_although_the_numbers_are_lost() -> None:
+def test_confluents_rules_allow_a_repeated_number_to_lose_its_label_although_the_numbers_become_unknown() -> None:
     old, new = proto("message M { repeated int32 a = 1; }"), proto("message M { int32 a = 1; }")
     assert new.incompatibilities(old) == []
-    assert new.decode(old.encode({"a": [1, 2]})) == {"a": 0}
+    assert new.decode(old.encode({"a": [1, 2]})) == {"a": 0, "@unknown": "CgIBAg=="}
 
 
 def test_the_indexes_name_the_message() -> None:
@@ -328,18 +328,18 @@ def test_groups_defaults_and_extensions_of_proto2_have_values() -> None:
     )
     assert parse("PROTOBUF", schema.text).encode({"g": {"n": 1}, "[x]": 2}) == b"\0\x0b\x10\x01\x0c\x48\x02"
     assert schema.decode(b"\0\x0b\x10\x01\x0c\x48\x02") == {"g": {"n": 1}, "[x]": 2}
-    with pytest.raises(InvalidValueError, match=r"missing required fields: g\.n"):
+    with pytest.raises(InvalidValueError, match=r"'g\.n' is required"):
         schema.encode({"g": {}})
 
 
 def test_values_and_bytes_that_do_not_fit() -> None:
     schema = proto("message M { int32 a = 1; }")
     for value, cause in [
-        ({"b": 1}, 'no field named "b"'),
-        ({"a": "x"}, "Failed to parse a field"),
+        ({"b": 1}, "The field 'b' is not in the message M"),
+        ({"a": "x"}, "The field 'a' has 'x', which is not of type int32"),
         ([], "not an object"),
     ]:
-        with pytest.raises(InvalidValueError, match=f"The value is not a valid 'M': .*{cause}"):
+        with pytest.raises(InvalidValueError, match=cause):
             schema.encode(value)
     with pytest.raises(InvalidValueError, match=re.escape("has no message 'N'; it has ['M']")):
         schema.encode({}, "N")

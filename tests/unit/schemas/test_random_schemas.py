@@ -75,14 +75,17 @@ def test_avro_values_come_back_and_have_the_bytes_of_fastavro(random: Random) ->
     data = schema.encode(value, avro_json=True)
     assert schema.decode(data, avro_json=True) == value
     plain = schema.decode(data)
-    assert schema.decode(schema.encode(plain)) == plain
+    assert schema.encode(plain) == data
     stream = io.BytesIO(data)
     theirs = fastavro.schemaless_reader(stream, json.loads(schema.text))
     assert stream.tell() == len(data)
-    assert as_json(theirs) == as_json(plain)
+    assert as_json(theirs) == as_json(value)
 
 
 def as_json(value: Any) -> Any:
+    """Removes the names of branches, which no field or key of a drawn value has."""
+    if isinstance(value, dict) and len(value) == 1 and len(name := next(iter(value))) > 1 and name != "next":
+        return as_json(value[name])
     if isinstance(value, dict):
         return {key: as_json(each) for key, each in value.items()}
     if isinstance(value, list):

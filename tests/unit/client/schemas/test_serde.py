@@ -25,12 +25,13 @@ from client.schemas.errors import (
     UnusableSchemaError,
 )
 from client.schemas.registry import Registry
-from client.schemas.serde import MISS_S, MISSES_FREE, PAUSE_S, Decoded, Serde
-from client.schemas.wire import framed, schema_id_in
+from client.schemas.serde import MISS_S, MISSES_FREE, PAUSE_S, Decoded, Serde, Target
+from client.schemas.wire import Source, framed, schema_id_in
 from tests.support.ports import free_ports
 
 USER = {"type": "record", "name": "User", "fields": [{"name": "name", "type": ["null", "string"]}]}
 ANN = b"\0\0\0\0\x07\x02\x06Ann"
+KEYS = Source("users", "key")
 
 
 class Prepared(ThreadingHTTPServer):
@@ -54,7 +55,9 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.server.asked.append(self.path)
         self.server.logins.append(self.headers["authorization"])
-        status, answer = self.server.answers.get(self.path, (404, {"error_code": 40403, "message": "not found"}))
+        status, answer = self.server.answers.get(
+            self.path.partition("?subject=")[0], (404, {"error_code": 40403, "message": "not found"})
+        )
         body = answer if isinstance(answer, bytes) else json.dumps(answer).encode()
         self.send_response(status)
         self.send_header("content-length", str(len(body)))
@@ -98,8 +101,8 @@ def test_other_data_names_no_schema(data: bytes | None) -> None:
 
 def test_a_schema_is_fetched_once_for_both_directions(server: Prepared) -> None:
     serde = Serde(Registry(server.url))
-    assert serde.encode({"name": "Ann"}, 7) == ANN
-    assert [serde.decode(ANN), serde.read(ANN)] == [Decoded({"name": "Ann"}, 7, "AVRO")] * 2
+    assert serde.encode(b'{"name": "Ann"}', Target(7)) == ANN
+    assert [serde.decode(ANN), serde.read(ANN)] == [Decoded(b'{"name":"Ann"}', 7, "AVRO")] * 2
     assert server.asked == ["/schemas/ids/7"]
     assert Serde(serde.registry, avro_json=True).read(ANN).value == {"name": {"string": "Ann"}}
 
@@ -112,9 +115,9 @@ def test_data_that_does_not_fit_is_left_alone_or_refused_with_the_cause(server: 
     with pytest.raises(SerializationError, match="zero byte"):
         serde.read(b"Ann")
     with pytest.raises(SerializationError, match="name"):
-        serde.encode({"name": 5}, 7)
+        serde.encode(b'{"name": 5}', Target(7))
     with pytest.raises(SerializationError, match=r" 1\.50,"):
-        serde.encode_json(b'{"name": 1.50}', 7)
+        serde.encode(b'{"name": 1.50}', Target(7))
 
 
 def test_an_unknown_id_is_asked_for_again_after_a_pause(server: Prepared) -> None:
@@ -123,17 +126,17 @@ def test_an_unknown_id_is_asked_for_again_after_a_pause(server: Prepared) -> Non
     assert (len(server.asked), reading.warnings) == (1, [])
     server.answers["/schemas/ids/8"] = server.answers["/schemas/ids/7"]
     reading.now += PAUSE_S
-    assert reading.serde.decode(data) == Decoded({"name": "Ann"}, 8, "AVRO")
+    assert reading.serde.decode(data) == Decoded(b'{"name":"Ann"}', 8, "AVRO")
 
 
 def test_keys_that_look_like_ever_new_ids_cost_few_requests_and_do_not_hide_values(server: Prepared) -> None:
     reading = Reading(server.url)
     times = [(1_800_000_000_000 + (each << 24)).to_bytes(8, "big") for each in range(10_000)]
-    assert {reading.serde.decode(key, "keys") for key in times} == {None}
+    assert {reading.serde.decode(key, KEYS) for key in times} == {None}
     assert len(server.asked) == MISSES_FREE
-    assert reading.serde.decode(ANN, "values") is not None
+    assert reading.serde.decode(ANN, Source("users", "value")) is not None
     reading.now += 3 * MISS_S
-    assert {reading.serde.decode(key, "keys") for key in times} == {None}
+    assert {reading.serde.decode(key, KEYS) for key in times} == {None}
     assert len(server.asked) == MISSES_FREE + 1 + 3
 
 
@@ -149,7 +152,7 @@ def test_keys_that_look_like_ever_new_ids_cost_few_requests_and_do_not_hide_valu
 def test_a_failing_registry_is_told_once_and_left_alone(server: Prepared, answer: tuple[int, Any], cause: str) -> None:
     reading, good = Reading(server.url), server.answers["/schemas/ids/7"]
     server.answers["/schemas/ids/7"] = answer
-    assert {reading.serde.decode(framed(each, b""), each) for each in range(7, 1000)} == {None}
+    assert {reading.serde.decode(framed(each, b"")) for each in range(7, 1000)} == {None}
     assert len(server.asked) == len(reading.warnings) == 1
     assert cause in reading.warnings[0]
     server.answers["/schemas/ids/7"] = good
@@ -186,7 +189,7 @@ def _version(subject: str, schema: object, *references: str) -> tuple[int, dict[
 def test_references_are_fetched_also_when_deleted_and_a_circle_is_refused(server: Prepared) -> None:
     server.answers["/schemas/ids/8"] = _version("", {"type": "array", "items": "User"}, "a/b")
     server.answers["/subjects/a%2Fb/versions/1?deleted=true"] = _version("a/b", USER)
-    assert Serde(Registry(server.url)).encode([{"name": None}], 8) == framed(8, b"\x02\0\0")
+    assert Serde(Registry(server.url)).encode(b'[{"name": null}]', Target(8)) == framed(8, b"\x02\0\0")
     server.answers["/subjects/a%2Fb/versions/1?deleted=true"] = _version("a/b", USER, "a/b")
     with pytest.raises(UnusableSchemaError, match="lead back to it"):
         Registry(server.url).schema(8)

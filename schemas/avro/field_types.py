@@ -1,0 +1,37 @@
+"""The field types of an Avro schema."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from schemas.avro.logical import FRACTION_DIGITS, logical_type
+from schemas.avro.types import NO_DEFAULT, Type
+from schemas.field_types import ELEMENT, FieldType, Kind
+
+_RENAMED = {"int": Kind.INT32, "long": Kind.INT64, "fixed": Kind.BYTES}
+
+
+def field_type(type_: Type) -> FieldType:
+    if type_.kind == "union":
+        branches = [each for each in type_.members if each.kind != "null"]
+        is_nullable = len(branches) < len(type_.members)
+        if len(branches) > 1:
+            return FieldType(Kind.UNION, is_nullable, load_members=lambda: {b.label: field_type(b) for b in branches})
+        return replace(field_type(branches[0]) if branches else FieldType(Kind.NULL), is_nullable=is_nullable)
+    logical = logical_type(type_)
+    if logical == "decimal":
+        return FieldType(Kind.DECIMAL, False, type_.properties["precision"], type_.properties.get("scale", 0))
+    if logical and logical != "duration":  # The JSON of a duration is its bytes.
+        name, _, unit = logical.rpartition("-")
+        return FieldType(Kind(name), scale=FRACTION_DIGITS[unit]) if unit in FRACTION_DIGITS else FieldType(Kind(unit))
+    kind = _RENAMED.get(type_.kind) or Kind(type_.kind)
+    return FieldType(kind, kind is Kind.NULL, load_members=lambda: _members(type_))
+
+
+def _members(type_: Type) -> dict[str, FieldType]:
+    if type_.members:
+        return {ELEMENT: field_type(type_.members[0])}
+    return {
+        name: replace(field_type(each.type), is_required=each.default is NO_DEFAULT)
+        for name, each in type_.fields.items()
+    }

@@ -1,0 +1,180 @@
+"""Chooses the branch of a union for a JSON value. The decoder asks the same rules whether a value needs its name.
+
+A bare value belongs to the only branch that it fits. If several fit, a number takes the branch that `_rank` prefers,
+and an object the record that needs no defaults. Any other tie is ambiguous, and needs `{"branch": value}`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from typing import Any, TypeAlias
+
+from schemas.avro.binary import Output, long_bytes
+from schemas.avro.logical import logical_type
+from schemas.avro.types import Type
+from schemas.errors import MismatchError
+from schemas.json_values import NON_FINITE, is_number, keeps_digits
+
+Writer: TypeAlias = Callable[[Output, Any, int], None]
+_Fits: TypeAlias = dict[int, bytearray]
+"""The encoding of a value in each branch that it fits."""
+
+_NUMBERS = (int, float, Decimal)
+_CLASSES: dict[str, tuple[type, ...]] = {
+    "null": (type(None),),
+    "boolean": (bool,),
+    "array": (list,),
+    **dict.fromkeys(("record", "map"), (dict,)),
+    **dict.fromkeys(("int", "long"), _NUMBERS),
+    **dict.fromkeys(("float", "double"), (*_NUMBERS, str)),
+    **dict.fromkeys(("string", "enum"), (str,)),
+    **dict.fromkeys(("bytes", "fixed"), (str, bytes)),
+}
+"""The classes of the values that a kind of type may take."""
+_FOR_INTEGERS = ("int", "long", "time", "decimal", "double", "float")
+_FOR_FRACTIONS = ("double", "float", "decimal", "int", "long", "time")
+
+
+class AmbiguousBranchError(MismatchError):
+    """A value fits several branches."""
+
+
+class Union:
+    def __init__(self, type_: Type, writers: Sequence[Writer], *, prefers_names: bool, takes_first: bool) -> None:
+        self._type = type_
+        self._branches = type_.members
+        self._writers = writers
+        self._prefixes = [long_bytes(index) for index in range(len(writers))]
+        self._prefers_names = prefers_names
+        self._takes_first = takes_first
+        self._families = [_family(each) for each in type_.members]
+        self._candidates: dict[type, list[int]] = {}
+        self._by_name: dict[str, list[int]] = {}
+        for index, branch in enumerate(type_.members):
+            for class_ in _classes(branch):
+                self._candidates.setdefault(class_, []).append(index)
+            if branch.name:
+                self._by_name.setdefault(branch.short_name, []).append(index)
+        self._by_name |= {each.label: [index] for index, each in enumerate(type_.members)}
+        self.has_rivals = any(len(each) > 1 for each in self._candidates.values())
+        """Some value may fit two branches."""
+        self._only = {
+            class_: (self._prefixes[indexes[0]], writers[indexes[0]])
+            for class_, indexes in self._candidates.items()
+            if len(indexes) == 1
+        }
+
+    def write(self, out: Output, value: Any, depth: int) -> None:
+        only = self._only.get(type(value))
+        if only is not None and (type(value) is not dict or len(value) != 1 or not self._named(value)):
+            out.data += only[0]
+            only[1](out, value, depth)
+            return
+        errors: list[tuple[bool, int, MismatchError]] = []
+        fits = self._choose(out, value, depth, errors)
+        if len(fits) == 1:
+            [(index, data)] = fits.items()
+            out.data += self._prefixes[index] + data
+        elif fits:
+            labels = [self._branches[index].label[:100] for index in list(fits)[:5]]
+            raise AmbiguousBranchError(f'fits {" and ".join(labels)}: name one, as in {{"{labels[0]}": ...}}', value)
+        elif len(errors) == 1 or any(is_named or steps for is_named, steps, _ in errors):
+            raise max(errors, key=lambda each: each[:2])[2]
+        else:
+            raise MismatchError(f"fits no branch of {self._type}", value)
+
+    def needs_name(self, out: Output, index: int, value: Any, depth: int) -> bool:
+        """Returns whether `write` would refuse the bare value of a branch, or give it another branch."""
+        try:
+            if self._named(value) and self._has_needed_name(out, value, depth):
+                return True
+            return list(self._bare(out, value, depth, [], known=index)) != [index]
+        except AmbiguousBranchError:
+            return True
+
+    def _choose(self, out: Output, value: Any, depth: int, errors: list[Any]) -> _Fits:
+        named = self._named(value)
+        if not named:
+            return self._bare(out, value, depth, errors)
+        [inner] = value.values()
+        fits = self._attempt(out, named, inner, depth, errors, is_named=True)
+        if fits and self._prefers_names:
+            return fits
+        bare = self._bare(out, value, depth, errors)
+        # Plain JSON has a name only where it is needed. So elsewhere, such an object is a map or a record.
+        is_needed = bare and any(self.needs_name(out, index, inner, depth) for index in fits)
+        return fits if is_needed or not bare else bare
+
+    def _has_needed_name(self, out: Output, value: dict[str, Any], depth: int) -> bool:
+        [inner] = value.values()
+        fits = self._attempt(out, self._named(value), inner, depth, [])
+        return any(self.needs_name(out, index, inner, depth) for index in fits)
+
+    def _named(self, value: Any) -> list[int]:
+        return self._by_name.get(next(iter(value)), []) if isinstance(value, dict) and len(value) == 1 else []
+
+    def _bare(self, out: Output, value: Any, depth: int, errors: list[Any], known: int | None = None) -> _Fits:
+        """Returns the best branches that the value fits. It is `known` to fit one, which is not tried."""
+        candidates = self._candidates.get(float if isinstance(value, float) else type(value), [])
+        out.spend(len(candidates) // 16)
+        others = [each for each in candidates if each != known and self._may_fit(each, value)]
+        # Without a likely branch, all are tried for the sake of their errors.
+        fits = self._attempt(out, others or (candidates if known is None else []), value, depth, errors)
+        if known is not None:
+            fits[known] = bytearray()
+        if len(fits) < 2:
+            return fits
+        ranks = {index: index if self._takes_first else self._rank(index, value, fits) for index in fits}
+        best = min(ranks.values())
+        return {index: fits[index] for index in fits if ranks[index] == best}
+
+    def _may_fit(self, index: int, value: Any) -> bool:
+        branch = self._branches[index]
+        if branch.kind == "record":
+            return bool(value.keys() <= branch.fields.keys())
+        return branch.kind not in ("float", "double") or not isinstance(value, str) or value in NON_FINITE
+
+    def _attempt(
+        self, out: Output, indexes: list[int], value: Any, depth: int, errors: list[Any], *, is_named: bool = False
+    ) -> _Fits:
+        fits: _Fits = {}
+        ambiguous = None
+        written = out.data
+        try:
+            for index in indexes:
+                out.data = bytearray()
+                out.spend(1)
+                try:
+                    self._writers[index](out, value, depth)
+                    fits[index] = out.data
+                except AmbiguousBranchError as error:
+                    ambiguous = error
+                except MismatchError as error:
+                    errors.append((is_named, len(error.steps), error.with_traceback(None)))
+        finally:
+            out.data = written
+        if ambiguous is not None:
+            raise ambiguous  # The value may be meant for that branch, so another one would be a guess.
+        return fits
+
+    def _rank(self, index: int, value: Any, fits: _Fits) -> int:
+        """The lowest rank wins."""
+        if is_number(value):
+            family = self._families[index]
+            order = _FOR_INTEGERS if isinstance(value, int) else _FOR_FRACTIONS
+            is_rounded = family in ("float", "double") and not keeps_digits(value, family)
+            return order.index(family) + is_rounded * len(order)
+        if isinstance(value, dict) and len(self._branches[index].fields) > len(value):
+            branches = (self._branches[each] for each in fits)
+            return any(each.kind == "record" and len(each.fields) == len(value) for each in branches)
+        return 0
+
+
+def _family(branch: Type) -> str:
+    logical = logical_type(branch) or ""
+    return "decimal" if "decimal" in logical else "time" if logical == "date" or "time" in logical else branch.kind
+
+
+def _classes(branch: Type) -> tuple[type, ...]:
+    return (*_NUMBERS, str) if _family(branch) in ("decimal", "time") else _CLASSES[branch.kind]

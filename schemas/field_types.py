@@ -1,0 +1,83 @@
+"""The exact types of a schema's fields, in the same terms for all three languages."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from functools import cached_property
+
+
+class Kind(StrEnum):
+    NULL = "null"
+    BOOLEAN = "boolean"
+    INT32 = "int32"
+    INT64 = "int64"
+    UINT32 = "uint32"
+    UINT64 = "uint64"
+    INTEGER = "integer"
+    """An integer of any size, in JSON Schema."""
+    FLOAT = "float"
+    DOUBLE = "double"
+    NUMBER = "number"
+    """A number with any digits, in JSON Schema."""
+    DECIMAL = "decimal"
+    STRING = "string"
+    BYTES = "bytes"
+    ENUM = "enum"
+    UUID = "uuid"
+    DATE = "date"
+    TIME = "time"
+    TIMESTAMP = "timestamp"
+    LOCAL_TIMESTAMP = "local-timestamp"
+    DURATION = "duration"
+    RECORD = "record"
+    ARRAY = "array"
+    MAP = "map"
+    UNION = "union"
+    """Two or more branches besides null."""
+    ANY = "any"
+
+
+INTEGERS = frozenset({Kind.INT32, Kind.INT64, Kind.UINT32, Kind.UINT64, Kind.INTEGER})
+FRACTIONS = frozenset({Kind.FLOAT, Kind.DOUBLE, Kind.NUMBER, Kind.DECIMAL})
+TIMES = frozenset({Kind.DATE, Kind.TIME, Kind.TIMESTAMP, Kind.LOCAL_TIMESTAMP})
+CONTAINERS = frozenset({Kind.RECORD, Kind.ARRAY, Kind.MAP})
+ELEMENT = ""
+"""The name under which an array or a map has the type of its elements."""
+
+
+@dataclass(frozen=True)
+class FieldType:
+    """The type of a value as `Schema.decode` returns it. A union of null and one other type is that type, nullable.
+
+    Decimals, dates and times are strings in the decoded JSON, and so are Protobuf's 64-bit integers.
+    """
+
+    kind: Kind
+    is_nullable: bool = False
+    """The value may be null, or absent from the decoded JSON."""
+    precision: int | None = None
+    """The digits of a decimal; None if each value has its own."""
+    scale: int | None = None
+    """The digits after the point of a decimal, or of the seconds in a time."""
+    is_required: bool = field(default=False, compare=False)
+    """A record cannot be encoded without this field."""
+    load_members: Callable[[], Mapping[str, FieldType]] = field(default=dict, compare=False, repr=False)
+
+    @cached_property
+    def members(self) -> Mapping[str, FieldType]:
+        """The fields of a record, the branches of a union, or ELEMENT. They load late, because types may recurse."""
+        return self.load_members()
+
+    def at(self, path: Iterable[str | int]) -> FieldType | None:
+        """Returns the type at a path such as `("items", 0, "price")`; None if there is no such field.
+
+        A step into a union names a branch."""
+        found: FieldType | None = self
+        for step in path:
+            if found is None or found.kind is Kind.ANY:
+                break
+            is_element = found.kind is (Kind.ARRAY if isinstance(step, int) else Kind.MAP)
+            found = found.members.get(ELEMENT) if is_element else found.members.get(step) if step else None  # type: ignore[call-overload]
+        return found

@@ -1,0 +1,77 @@
+"""The field types of a JSON Schema. `$ref`, `allOf`, `anyOf` and `oneOf` are followed; conditions are not."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from schemas.field_types import ELEMENT, FieldType, Kind
+from schemas.json_schema.nodes import Node
+
+_KINDS = {
+    "object": Kind.RECORD,
+    "array": Kind.ARRAY,
+    "string": Kind.STRING,
+    "number": Kind.NUMBER,
+    "integer": Kind.INTEGER,
+    "boolean": Kind.BOOLEAN,
+    "null": Kind.NULL,
+}
+_FORMATS = {"date": Kind.DATE, "time": Kind.TIME, "date-time": Kind.TIMESTAMP, "uuid": Kind.UUID}
+_OF_CONSTANTS = {str: "string", int: "integer", bool: "boolean", type(None): "null", dict: "object", list: "array"}
+
+
+def field_type(node: Node | None) -> FieldType:
+    nodes = _parts(node, ("allOf", "anyOf", "oneOf"))
+    names = dict.fromkeys(name for each in nodes for name in _type_names(each))
+    branches = {name: _of_name(name, nodes) for name in names if name != "null"}
+    if not names:
+        return FieldType(Kind.ANY, is_nullable=True)
+    if len(branches) > 1:
+        return FieldType(Kind.UNION, "null" in names, load_members=lambda: branches)
+    return replace(next(iter(branches.values()), FieldType(Kind.NULL)), is_nullable="null" in names)
+
+
+def _parts(node: Node | None, keywords: tuple[str, ...]) -> list[Node]:
+    """Returns the node, and the nodes that it includes by `$ref` and by these keywords."""
+    found: dict[Node, None] = {}
+    stack = [node]
+    while stack:
+        if (part := stack.pop()) is not None and part not in found:
+            found[part] = None
+            included = [part.keywords.get("$ref"), *(each for name in keywords for each in part.keywords.get(name, ()))]
+            stack += reversed(included)
+    return list(found)
+
+
+def _type_names(node: Node) -> list[str]:
+    if "type" in node.keywords:
+        return list(node.keywords["type"])
+    if "enum" in node.keywords or "const" in node.keywords:
+        constants = node.source["enum"] if "enum" in node.keywords else [node.source["const"]]
+        return [_OF_CONSTANTS.get(type(each), "number") for each in constants]
+    return ["object"] if "properties" in node.keywords else []
+
+
+def _of_name(name: str, nodes: list[Node]) -> FieldType:
+    if name == "string":
+        formats = {str(each.source.get("format")) for each in nodes if "string" in _type_names(each)}
+        return FieldType(_FORMATS.get(formats.pop(), Kind.STRING) if len(formats) == 1 else Kind.STRING)
+    if name == "object" and any("properties" in each.keywords for each in nodes):
+        return FieldType(Kind.RECORD, load_members=lambda: _properties(nodes))
+    if name in ("object", "array"):
+        keyword, kind = ("items", Kind.ARRAY) if name == "array" else ("additionalProperties", Kind.MAP)
+        element = next((each.keywords[keyword] for each in nodes if keyword in each.keywords), None)
+        return FieldType(kind, load_members=lambda: {ELEMENT: field_type(element)})
+    return FieldType(_KINDS[name])
+
+
+def _properties(nodes: list[Node]) -> dict[str, FieldType]:
+    required = {name for each in _parts(nodes[0], ("allOf",)) for name in each.keywords.get("required", ())}
+    found: dict[str, FieldType] = {}
+    for node in nodes:
+        for name, child in node.keywords.get("properties", {}).items():
+            type_ = field_type(child)
+            if name in found and found[name].kind not in (type_.kind, Kind.ANY):
+                type_ = found[name] if type_.kind is Kind.ANY else field_type(None)
+            found[name] = replace(type_, is_required=name in required)
+    return found

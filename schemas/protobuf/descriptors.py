@@ -1,0 +1,45 @@
+"""Questions about the library's descriptors, whose attributes differ between its versions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from google.protobuf.descriptor import FieldDescriptor
+
+TYPE = "@type"
+"""The JSON key that names the message in an Any, or the message of a record."""
+UNKNOWN = "@unknown"
+"""The JSON key for the fields that the schema lacks, in Base64."""
+
+PACKAGE = "google.protobuf."
+STRUCT, VALUE, LIST_VALUE, NULL_VALUE = (PACKAGE + each for each in ("Struct", "Value", "ListValue", "NullValue"))
+AS_TEXT = frozenset(PACKAGE + each for each in ("Timestamp", "Duration", "FieldMask"))
+WRAPPERS = frozenset(
+    f"{PACKAGE}{each}Value"
+    for each in ("Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes")
+)
+WITH_OWN_JSON = frozenset({*AS_TEXT, *WRAPPERS, STRUCT, VALUE, LIST_VALUE, f"{PACKAGE}Any"})
+"""The messages whose JSON is not an object of their fields."""
+INTEGERS = {
+    FieldDescriptor.CPPTYPE_INT32: ("int32", range(-(2**31), 2**31)),
+    FieldDescriptor.CPPTYPE_INT64: ("int64", range(-(2**63), 2**63)),
+    FieldDescriptor.CPPTYPE_UINT32: ("uint32", range(2**32)),
+    FieldDescriptor.CPPTYPE_UINT64: ("uint64", range(2**64)),
+}
+FLOATS = {FieldDescriptor.CPPTYPE_FLOAT: "float", FieldDescriptor.CPPTYPE_DOUBLE: "double"}
+
+
+def is_repeated(field: Any) -> bool:
+    return bool(field.is_repeated if hasattr(field, "is_repeated") else field.label == field.LABEL_REPEATED)
+
+
+def is_required(field: Any) -> bool:
+    return bool(field.is_required if hasattr(field, "is_required") else field.label == field.LABEL_REQUIRED)
+
+
+def map_entry(field: Any) -> tuple[Any, Any] | None:
+    """Returns the key field and the value field of a map."""
+    entry = field.message_type
+    if entry is None or not entry.has_options or not entry.GetOptions().map_entry or not is_repeated(field):
+        return None
+    return entry.fields_by_number[1], entry.fields_by_number[2]
