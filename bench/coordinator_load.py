@@ -28,8 +28,8 @@ from broker.coordinator.groups.offset_records import offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata
 from broker.coordinator.runtime.shard import TransactionContext
 from broker.coordinator.runtime.shard_context import batches_of
-from broker.coordinator.transactions.records import record_of
 from broker.coordinator.transactions.transaction import Transaction, TransactionState
+from broker.coordinator.transactions.transaction_shard import record_of
 from broker.node.node import Node
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import CoordinatorRecord

@@ -13,6 +13,7 @@ and the start of the leader's epoch. Counterpart: Partition, Replica, PartitionS
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final
 
 from broker.metadata.partitions import PartitionRegistration
@@ -25,33 +26,21 @@ NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class FollowerState:
     """The leader's view of a follower, from its fetches. `log_end_offset` is its last fetch offset."""
 
-    __slots__ = (
-        "broker_epoch",
-        "broker_id",
-        "last_caught_up_s",
-        "last_fetch_leader_end_offset",
-        "last_fetch_s",
-        "log_end_offset",
-        "log_start_offset",
-        "out_since_s",
-        "was_out_before",
-    )
-
-    def __init__(self, broker_id: int) -> None:
-        self.broker_id = broker_id
-        self.log_start_offset = UNKNOWN_OFFSET
-        self.log_end_offset = UNKNOWN_OFFSET
-        self.last_fetch_leader_end_offset = UNKNOWN_OFFSET
-        self.last_fetch_s = NEVER_S
-        self.last_caught_up_s = NEVER_S
-        self.broker_epoch: int | None = None
-        self.out_since_s: float | None = None
-        """When it left the ISR, for diagnostics; None if it is in the ISR or the time is unknown."""
-        self.was_out_before = False
-        """Whether it was already out of the ISR when this broker became leader, and so may have been out for longer."""
+    broker_id: int
+    log_start_offset: int = UNKNOWN_OFFSET
+    log_end_offset: int = UNKNOWN_OFFSET
+    last_fetch_leader_end_offset: int = UNKNOWN_OFFSET
+    last_fetch_s: float = NEVER_S
+    last_caught_up_s: float = NEVER_S
+    broker_epoch: int | None = None
+    out_since_s: float | None = None
+    """When it left the ISR, for diagnostics; None if it is in the ISR or the time is unknown."""
+    was_out_before: bool = False
+    """Whether it was already out of the ISR when this broker became leader, and so may have been out for longer."""
 
     def reset(self, now_s: float, leader_end_offset: int, *, is_new_leader: bool, is_in_sync: bool) -> None:
         """Begins a leader epoch. A follower in the ISR counts as caught up just now, so that it is not thrown out

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 from broker.environment.environment import Clock
 from broker.telemetry.otlp import Point
+from broker.telemetry.subscriptions import Subscriptions
 from protocol.ids import Uuid
 
 PREFIX: Final = "kafka_client_"
@@ -113,3 +114,10 @@ def _series(point: Point, labels: Mapping[str, str]) -> Series:
 
 def _sanitize(name: str) -> str:
     return _FORBIDDEN.sub("_", name[:VALUE_MAX])
+
+
+class Telemetry(NamedTuple):
+    """A broker's state for client telemetry."""
+
+    subscriptions: Subscriptions
+    metrics: PushedMetrics

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.telemetry.telemetry import Telemetry
+from broker.telemetry.pushed_metrics import Telemetry
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID
 from protocol.messages.get_telemetry_subscriptions import (

@@ -16,8 +16,7 @@ from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.classic.classic_groups import ClassicGroups
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
-from broker.coordinator.groups.deleted_topics import DeletedTopics
-from broker.coordinator.groups.expiry import OffsetExpiry
+from broker.coordinator.groups.expiry import DeletedTopics, OffsetExpiry
 from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, GroupType, LazyGroupManager
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from typing import Final, Generic, TypeVar
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
@@ -46,21 +46,12 @@ class RuntimeSettings:
     """Whether the last record of each key is enough to load a shard."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RuntimeContext(Generic[S]):
-    __slots__ = ("alarms", "clock", "counters", "loads", "make_shard", "settings", "writer")
-
-    def __init__(
-        self,
-        settings: RuntimeSettings,
-        make_shard: Callable[[TopicPartition, ShardTimers], S],
-        writer: PartitionWriter,
-        alarms: AlarmClock,
-        clock: Clock,
-    ) -> None:
-        self.settings = settings
-        self.make_shard = make_shard
-        self.writer = writer
-        self.alarms = alarms
-        self.clock = clock
-        self.counters = RuntimeCounters()
-        self.loads = asyncio.Semaphore(LOADS_MAX)
+    settings: RuntimeSettings
+    make_shard: Callable[[TopicPartition, ShardTimers], S]
+    writer: PartitionWriter
+    alarms: AlarmClock
+    clock: Clock
+    counters: RuntimeCounters = field(default_factory=RuntimeCounters)
+    loads: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(LOADS_MAX))

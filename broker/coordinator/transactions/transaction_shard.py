@@ -1,12 +1,16 @@
 """One partition of `__transaction_state` as a state machine: the transactional ids that hash to it.
 
-Hard state is the Transaction of each id, as its last record has it (`hard_state` shows it). Soft state is `last_epoch`
-of transactions that this shard has written itself, and the markers that are being written.
+Hard state is the Transaction of each id, as its last record has it (`hard_state` shows it). Soft state is
+`last_epoch` of transactions that this shard has written itself, and the markers that are being written.
 
 A prepared transaction is completed in three steps: its record is committed, its markers are written, and the record
-that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent before
-the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half of
-TransactionCoordinator.
+that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent
+before the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half
+of TransactionCoordinator.
+
+A record's key is a transactional id, and its value is the whole Transaction. Values have version 0 while
+transaction.version is 0, and 1 (KIP-915, KIP-890: tagged fields, the ids before and after) from then on. Partitions are
+sorted, where Kafka writes them in the order of a hash. Counterpart: TransactionLog.
 """
 
 from __future__ import annotations
@@ -31,7 +35,6 @@ from broker.coordinator.transactions.decisions import (
 )
 from broker.coordinator.transactions.listing import ListFilter
 from broker.coordinator.transactions.pending_markers import Markers, PendingMarkers
-from broker.coordinator.transactions.records import record_of, tombstone, transaction_of
 from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import (
     NO_PRODUCER_EPOCH,
@@ -44,7 +47,7 @@ from broker.coordinator.transactions.transaction import (
 )
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
-from protocol.errors import ErrorCode
+from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_transactions import DescribeTransactionsResponse
 from protocol.messages.list_transactions import ListTransactionsResponse
@@ -56,6 +59,8 @@ TIMEOUTS_KEY: Final = ("abort-timed-out",)
 EXPIRY_KEY: Final = ("expire-transactional-ids",)
 IDS_PER_SLICE: Final = 200
 RETRY_MS: Final = 500
+
+FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
 
 
 class TransactionCounters:
@@ -407,3 +412,66 @@ def _slice(transactional_ids: deque[str]) -> Sequence[str]:
     """Takes out as many ids as one loop iteration may deal with."""
     count = min(len(transactional_ids), IDS_PER_SLICE)
     return [transactional_ids.popleft() for _ in range(count)]
+
+
+def value_version(transaction_version: int) -> int:
+    return 1 if transaction_version >= FLEXIBLE_VALUE_TRANSACTION_VERSION else 0
+
+
+def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
+    version = value_version(transaction_version)
+    value = TransactionLogValue(
+        producer_id=transaction.producer_id,
+        producer_epoch=transaction.epoch,
+        transaction_timeout_ms=transaction.timeout_ms,
+        transaction_status=int(transaction.state),
+        transaction_partitions=_partitions_schema(transaction),
+        transaction_last_update_timestamp_ms=transaction.last_update_ms,
+        transaction_start_timestamp_ms=transaction.start_ms,
+    )
+    if version >= 1:
+        value.previous_producer_id = transaction.previous_producer_id
+        value.next_producer_id = transaction.next_producer_id
+        value.client_transaction_version = transaction.client_version
+    return CoordinatorRecord(TransactionLogKey(transactional_id=transaction.transactional_id), value, version)
+
+
+def tombstone(transactional_id: str) -> CoordinatorRecord:
+    return CoordinatorRecord(TransactionLogKey(transactional_id=transactional_id), None, 0)
+
+
+def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transaction:
+    """Makes a Transaction of a record. Raises DecodeError for a state that is never written."""
+    try:
+        state = TransactionState(value.transaction_status)
+    except ValueError:
+        raise DecodeError(f"{transactional_id!r} is in the unknown state {value.transaction_status}") from None
+    partitions: frozenset[TopicPartition] = frozenset()
+    if state is not TransactionState.EMPTY:
+        partitions = frozenset(
+            TopicPartition(topic.topic, index)
+            for topic in value.transaction_partitions or ()
+            for index in topic.partition_ids
+        )
+    return Transaction(
+        transactional_id=transactional_id,
+        producer_id=value.producer_id,
+        previous_producer_id=value.previous_producer_id,
+        next_producer_id=value.next_producer_id,
+        epoch=value.producer_epoch,
+        timeout_ms=value.transaction_timeout_ms,
+        state=state,
+        partitions=partitions,
+        start_ms=value.transaction_start_timestamp_ms,
+        last_update_ms=value.transaction_last_update_timestamp_ms,
+        client_version=value.client_transaction_version,
+    )
+
+
+def _partitions_schema(transaction: Transaction) -> list[TransactionLogValue.PartitionsSchema] | None:
+    if transaction.state is TransactionState.EMPTY:
+        return None
+    return [
+        TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=partitions)
+        for topic, partitions in by_topic(transaction.partitions).items()
+    ]

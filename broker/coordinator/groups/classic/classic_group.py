@@ -16,6 +16,7 @@ KIP-345.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
@@ -55,64 +56,40 @@ PREVIOUS_STATES: Final = {
 }
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class ClassicGroup:
-    __slots__ = (
-        "assigned_generation",
-        "awaiting_join_count",
-        "current_state_timestamp_ms",
-        "generation_id",
-        "group_id",
-        "has_new_member",
-        "is_replayed",
-        "last_rebalance",
-        "leader_id",
-        "member_epochs",
-        "members",
-        "pending_join_members",
-        "pending_sync_members",
-        "previous_state",
-        "protocol_name",
-        "protocol_type",
-        "state",
-        "static_members",
-        "stored",
-        "subscribed_topics",
-        "supporters",
-    )
-
-    def __init__(self, group_id: str, now_ms: int) -> None:
-        self.group_id = group_id
-        self.stored: GroupMetadataValue | None = None
-        self.is_replayed = False
-        """Whether the log knows the group, by a record of its own or by an offset."""
-        self.state = GroupState.EMPTY
-        self.previous_state = GroupState.DEAD
-        self.current_state_timestamp_ms: int | None = now_ms
-        self.generation_id = 0
-        self.member_epochs: dict[str, int] = {}
-        """From a downgrade until the next generation: the generation that each member knows, which may be older than
-        the group's. Kafka rejects it, and the member loses its partitions and its open transaction."""
-        self.protocol_type: str | None = None
-        self.protocol_name: str | None = None
-        self.leader_id: str | None = None
-        self.members: dict[str, ClassicMember] = {}
-        self.static_members: dict[str, str] = {}
-        """The member ids by group instance id."""
-        self.supporters: dict[str, int] = {}
-        """The number of members that support each protocol."""
-        self.awaiting_join_count = 0
-        self.pending_join_members: dict[str, None] = {}
-        """Ids that were given out with MEMBER_ID_REQUIRED and have not joined yet, in order."""
-        self.pending_sync_members: dict[str, None] = {}
-        self.assigned_generation = -1
-        """The generation whose assignment was last appended to the log, committed or not yet."""
-        self.subscribed_topics: frozenset[str] | None = None
-        """The topics that members use. None if they are not known: the members are no consumers, or the metadata of
-        one of them cannot be read."""
-        self.has_new_member = False
-        """Whether a member has joined since the initial rebalance was last delayed."""
-        self.last_rebalance: tuple[int, str] | None = None
-        """The time and reason of the last rebalance on this coordinator, for diagnostics."""
+    group_id: str
+    current_state_timestamp_ms: int | None
+    stored: GroupMetadataValue | None = None
+    is_replayed: bool = False
+    """Whether the log knows the group, by a record of its own or by an offset."""
+    state: GroupState = GroupState.EMPTY
+    previous_state: GroupState = GroupState.DEAD
+    generation_id: int = 0
+    member_epochs: dict[str, int] = field(default_factory=dict)
+    """From a downgrade until the next generation: the generation that each member knows, which may be older than
+    the group's. Kafka rejects it, and the member loses its partitions and its open transaction."""
+    protocol_type: str | None = None
+    protocol_name: str | None = None
+    leader_id: str | None = None
+    members: dict[str, ClassicMember] = field(default_factory=dict)
+    static_members: dict[str, str] = field(default_factory=dict)
+    """The member ids by group instance id."""
+    supporters: dict[str, int] = field(default_factory=dict)
+    """The number of members that support each protocol."""
+    awaiting_join_count: int = 0
+    pending_join_members: dict[str, None] = field(default_factory=dict)
+    """Ids that were given out with MEMBER_ID_REQUIRED and have not joined yet, in order."""
+    pending_sync_members: dict[str, None] = field(default_factory=dict)
+    assigned_generation: int = -1
+    """The generation whose assignment was last appended to the log, committed or not yet."""
+    subscribed_topics: frozenset[str] | None = None
+    """The topics that members use. None if they are not known: the members are no consumers, or the metadata of
+    one of them cannot be read."""
+    has_new_member: bool = False
+    """Whether a member has joined since the initial rebalance was last delayed."""
+    last_rebalance: tuple[int, str] | None = None
+    """The time and reason of the last rebalance on this coordinator, for diagnostics."""
 
     @classmethod
     def from_stored(cls, group_id: str, value: GroupMetadataValue) -> ClassicGroup:

@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.replication.follower import state_machine
-from broker.replication.follower.follower_session import FetchKey
 from broker.replication.follower.state_machine import (
     FIRST_BACKOFF_S,
     FetchAction,
     FetcherStateMachine,
+    FetchKey,
     FetchPhase,
     FetchState,
     Truncation,
