@@ -40,8 +40,8 @@ class Requester(NamedTuple):
     authorizer: Authorizer
     origin: Origin
 
-    def allows(self, operation: Operation, resource: ResourceType, name: str, *, log: bool = True) -> bool:
-        return self.authorizer.allows(self.origin, operation, resource, name, log=log)
+    def authorize(self, operation: Operation, resource: ResourceType, name: str, *, log: bool = True) -> bool:
+        return self.authorizer.authorize(self.origin, operation, resource, name, log=log)
 
     def refused_topics(self, operation: Operation, names: Iterable[str], *, log: bool = True) -> frozenset[str]:
         return self.authorizer.refused(self.origin, operation, ResourceType.TOPIC, names, log=log)
@@ -61,7 +61,7 @@ def _create_topics(request: CreateTopicsRequest, requester: Requester, _: Metada
     named = Counter(topic.name for topic in request.topics)
     names = [name for name, count in named.items() if count == 1 and name != CLUSTER_METADATA_TOPIC]
     refused: frozenset[str] = frozenset()
-    if not requester.allows(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+    if not requester.authorize(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         refused = requester.refused_topics(Operation.CREATE, names)
     hidden = requester.refused_topics(Operation.DESCRIBE_CONFIGS, names, log=False)
     if not refused and not hidden:
@@ -86,7 +86,7 @@ def _create_topics(request: CreateTopicsRequest, requester: Requester, _: Metada
 
 def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: MetadataImage) -> Permitted | None:
     """Without the Describe permission, a client learns neither a topic's name nor whether it exists."""
-    if requester.allows(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
+    if requester.authorize(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         return None
     by_id = {topic.topic_id: image.topics.by_id.get(topic.topic_id) for topic in request.topics if topic.name is None}
     names_by_id = {topic_id: topic.name for topic_id, topic in by_id.items() if topic is not None}
@@ -152,7 +152,7 @@ def _alter_configs(
         if count > 1 or config_type not in ConfigType.ALL:
             continue
         resource, owner = owner_of_config(config_type, name)
-        if not requester.allows(Operation.ALTER_CONFIGS, resource, owner):
+        if not requester.authorize(Operation.ALTER_CONFIGS, resource, owner):
             refused[config_type, name] = REFUSALS[resource]
     if not refused:
         return None

@@ -57,7 +57,7 @@ class Authorizer:
         self.generation = 0
         """Increases with every ACL change, which invalidates earlier decisions."""
 
-    def allows(
+    def authorize(
         self,
         origin: Origin,
         operation: Operation,
@@ -67,7 +67,7 @@ class Authorizer:
         log: bool = True,
         references: int = 1,
     ) -> bool:
-        """Whether the sender is authorized. `references` is how often the request names the resource.
+        """Tells whether the ACLs authorize the sender. `references` is how often the request names the resource.
 
         Turn off `log` to keep denials of resources that the request does not name out of the audit log.
         """
@@ -125,13 +125,13 @@ class Authorizer:
             [
                 name
                 for name, count in counts.items()
-                if not self.allows(origin, operation, resource, name, log=log, references=count)
+                if not self.authorize(origin, operation, resource, name, log=log, references=count)
             ]
         )
 
     def allows_some(self, origin: Origin, operation: Operation, resource: ResourceType) -> bool:
         """Whether the sender is authorized for at least one possible resource of the type."""
-        return self.allows(origin, operation, resource, ANY_NAME, log=False, references=0) or self._acls.allows_some(
+        return self.authorize(origin, operation, resource, ANY_NAME, log=False, references=0) or self._acls.allows_some(
             origin.principal, java_address(origin.client_host), operation, resource
         )
 

@@ -71,7 +71,7 @@ def check(authorizer: Authorizer, origin: Origin, whole: Iterable[RequiredAcl], 
     """Raises ApiError if the sender is not authorized for the request."""
     for acl in whole:
         name = getattr(request, acl.field) if acl.field else CLUSTER_NAME
-        if acl.instead is not None and authorizer.allows(origin, acl.instead, acl.resource, name, log=False):
+        if acl.instead is not None and authorizer.authorize(origin, acl.instead, acl.resource, name, log=False):
             continue
-        if not authorizer.allows(origin, acl.operation, acl.resource, name):
+        if not authorizer.authorize(origin, acl.operation, acl.resource, name):
             raise ApiError(REFUSALS[acl.resource])

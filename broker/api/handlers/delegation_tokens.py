@@ -44,7 +44,7 @@ def refusal(request: TokenRequest, version: int, origin: Origin, authorizer: Aut
     if (
         authorizer is not None
         and owner != origin.principal
-        and not authorizer.allows(origin, Operation.CREATE_TOKENS, ResourceType.USER, owner)
+        and not authorizer.authorize(origin, Operation.CREATE_TOKENS, ResourceType.USER, owner)
     ):
         return _not_created(request, version, origin, ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     if any(renewer.principal_type != USER for renewer in request.renewers):

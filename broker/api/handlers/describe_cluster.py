@@ -30,7 +30,7 @@ def handle(request: DescribeClusterRequest, context: AnyContext) -> DescribeClus
     if context.api_version >= 1:
         response.endpoint_type = own_type
     if request.include_cluster_authorized_operations:
-        may_describe = context.allows(Operation.DESCRIBE, ResourceType.CLUSTER)
+        may_describe = context.authorize(Operation.DESCRIBE, ResourceType.CLUSTER)
         response.cluster_authorized_operations = context.operations(ResourceType.CLUSTER) if may_describe else 0
     return response
 

@@ -40,8 +40,8 @@ def handle(request: DescribeDelegationTokenRequest, context: RequestContext) -> 
 def _may_see(token_id: str, token: DelegationToken, context: RequestContext) -> bool:
     return (
         is_concerned(token, context.principal)
-        or context.allows(Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, token_id)
-        or context.allows(Operation.DESCRIBE_TOKENS, ResourceType.USER, token.owner)
+        or context.authorize(Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, token_id)
+        or context.authorize(Operation.DESCRIBE_TOKENS, ResourceType.USER, token.owner)
     )
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def authorize_session(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
     """Restricts the session to readable partitions. A sender that claims to be a replica needs ClusterAction."""
     if is_follower:
-        if context.allows(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
+        if context.authorize(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
             return session
         session.wake_all()
         return _AuthorizedFetchContext(session, session.partitions)

@@ -33,7 +33,7 @@ def handle(
         context.require(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
         if request.enable2_pc:
             context.require(Operation.TWO_PHASE_COMMIT, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
-    elif not context.allows(Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, log=False) and not context.allows_some(
+    elif not context.authorize(Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, log=False) and not context.allows_some(
         Operation.WRITE, ResourceType.TOPIC
     ):
         raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)

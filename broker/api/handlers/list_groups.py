@@ -13,7 +13,7 @@ from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 def handle(request: ListGroupsRequest, context: RequestContext) -> ResultOrFuture[ListGroupsResponse]:
     result = context.node.groups.list_groups(request)
-    if context.allows(Operation.DESCRIBE, ResourceType.CLUSTER, log=False):
+    if context.authorize(Operation.DESCRIBE, ResourceType.CLUSTER, log=False):
         return result
 
     def respond(response: ListGroupsResponse) -> ListGroupsResponse:

@@ -59,7 +59,7 @@ async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -
 
 
 def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -> ResultOrFuture[ResponseGroup]:
-    if not context.allows(Operation.DESCRIBE, ResourceType.GROUP, group.group_id):
+    if not context.authorize(Operation.DESCRIBE, ResourceType.GROUP, group.group_id):
         return fetch_group_error(group, ErrorCode.GROUP_AUTHORIZATION_FAILED, context.api_version)
     topics = context.node.metadata.image.topics
     uses_ids = context.api_version >= TOPIC_ID_VERSION

@@ -18,7 +18,7 @@ PartitionResult = OffsetForLeaderEpochResponse.EpochEndOffset
 
 def handle(request: OffsetForLeaderEpochRequest, context: RequestContext) -> OffsetForLeaderEpochResponse:
     refused: frozenset[str] = frozenset()
-    if not context.allows(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, log=False):
+    if not context.authorize(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, log=False):
         refused = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.topics, lambda topic: topic.topic)
     return OffsetForLeaderEpochResponse(
         topics=[

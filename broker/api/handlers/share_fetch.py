@@ -77,7 +77,7 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
     params = AcquireParams(session.member_id, max(request.batch_size, 1), is_strict, request.max_records)
     is_refused = None
     if node.authorizer is not None:
-        is_refused = cache(lambda topic: not context.allows(Operation.READ, ResourceType.TOPIC, topic))
+        is_refused = cache(lambda topic: not context.authorize(Operation.READ, ResourceType.TOPIC, topic))
     return node.sharing.manager.fetch(session, params, limits, is_refused)
 
 

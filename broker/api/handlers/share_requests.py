@@ -48,7 +48,7 @@ def acknowledge(request: ShareRequest, session: ShareSession, context: RequestCo
     has_any = has_acknowledgements(request)
     for requested in request.topics if has_any or isinstance(request, ShareAcknowledgeRequest) else ():
         topic = topics.get(requested.topic_id)
-        is_allowed = topic is not None and context.allows(Operation.READ, ResourceType.TOPIC, topic.name)
+        is_allowed = topic is not None and context.authorize(Operation.READ, ResourceType.TOPIC, topic.name)
         for partition in requested.partitions:
             partition_id, batches = (requested.topic_id, partition.partition_index), partition.acknowledgement_batches
             if topic is None:

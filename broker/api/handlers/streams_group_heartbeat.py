@@ -47,7 +47,7 @@ def _respond(result: HeartbeatResult, context: RequestContext) -> StreamsGroupHe
 
 def _create(result: HeartbeatResult, context: RequestContext) -> str:
     """Requests the missing topics. Returns a suffix for the status if that is denied or has recently failed."""
-    if not context.allows(Operation.CREATE, ResourceType.CLUSTER, log=False):
+    if not context.authorize(Operation.CREATE, ResourceType.CLUSTER, log=False):
         refused = context.refused(Operation.CREATE, ResourceType.TOPIC, result.to_create, lambda topic: topic.name)
         if refused:
             return f"; Unauthorized to CREATE on topics {some_of(sorted(refused))}."

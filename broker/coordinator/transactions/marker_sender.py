@@ -363,7 +363,7 @@ class _MarkerQueue:
             while self._queue:
                 self._on_the_way = self._sender.ready(self._next_request())
                 if self._on_the_way:
-                    await self._ask(self._on_the_way)
+                    await self._send_markers(self._on_the_way)
         finally:
             self._task = None
 
@@ -377,7 +377,7 @@ class _MarkerQueue:
             entries.append(self._queue.popleft())
         return entries
 
-    async def _ask(self, entries: list[MarkerEntry]) -> None:
+    async def _send_markers(self, entries: list[MarkerEntry]) -> None:
         request = request_of(entries)
         self._asking = asyncio.get_running_loop().create_task(self._peer.send(request))
         try:

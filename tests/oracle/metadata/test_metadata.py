@@ -187,7 +187,7 @@ def _our_change(situation: dict[str, Any]) -> VersionedRecord | None:
     change.isr, change.replicas = tuple(situation["isr"]), tuple(situation["replicas"])
     change.removing, change.adding = tuple(situation["removing"]), tuple(situation["adding"])
     change.recovery_state = situation["recovery_state"]
-    change.unclean_shutdown_replicas = tuple(situation["unclean"])
+    change.ineligible_replicas = tuple(situation["unclean"])
     return change.build()
 
 

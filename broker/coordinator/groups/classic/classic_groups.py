@@ -89,9 +89,9 @@ class ClassicGroups:
             self.rebalances.start_session(group, member)
         # No member can have joined yet, so `prepare` makes no records.
         if group.is_rebalance_due:
-            self.rebalances.prepare(group, "the last member of the consumer protocol has gone", now_ms)
+            self.rebalances.prepare_rebalance(group, "the last member of the consumer protocol has gone", now_ms)
         elif len(group.members) > self._settings.group_size_max:
-            self.rebalances.prepare(group, "it has more members than group.max.size allows by now", now_ms)
+            self.rebalances.prepare_rebalance(group, "it has more members than group.max.size allows by now", now_ms)
 
     def on_unloaded(self) -> None:
         """Answers all parked requests with NOT_COORDINATOR."""

@@ -219,7 +219,7 @@ class Membership:
         reason = f"static member {instance_id} is back as {new_id} ({_reason(request)})"
         if group.state is GroupState.COMPLETING_REBALANCE:
             # The leader may be assigning to the old id at this moment.
-            return self._rebalances.prepare(group, reason, now_ms)
+            return self._rebalances.prepare_rebalance(group, reason, now_ms)
         if group.state is GroupState.PREPARING_REBALANCE:
             return self._rebalances.maybe_complete_join(group, now_ms)
         assert group.state is GroupState.STABLE

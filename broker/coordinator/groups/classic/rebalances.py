@@ -103,10 +103,10 @@ class ClassicRebalancer:
 
     def prepare_or_complete_join(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.can_transition_to(GroupState.PREPARING_REBALANCE):
-            return self.prepare(group, reason, now_ms)
+            return self.prepare_rebalance(group, reason, now_ms)
         return self.maybe_complete_join(group, now_ms)
 
-    def prepare(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
+    def prepare_rebalance(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.state is GroupState.COMPLETING_REBALANCE:
             self.reset_assignments(group, ErrorCode.REBALANCE_IN_PROGRESS)
         self._end_sync_phase(group)
@@ -238,7 +238,7 @@ class ClassicRebalancer:
         for member_id in late:
             group.remove(member_id)
             self.end_session(group, member_id)
-        return self.prepare(group, f"{', '.join(late)} sent no SyncGroup in time", now_ms)
+        return self.prepare_rebalance(group, f"{', '.join(late)} sent no SyncGroup in time", now_ms)
 
     def complete_sync(self, group: ClassicGroup, assignments: dict[str, bytes], now_ms: int) -> None:
         """Makes the group stable, once its assignment is committed."""

@@ -178,7 +178,7 @@ def check_answers(cluster: Cluster, default: bool) -> None:
                     refused = asked.refused(origin, operation, resource, allowed, log=False)
                     assert refused == {name for name, is_allowed in allowed.items() if not is_allowed}, question
                     for name, is_allowed in allowed.items():
-                        assert asked.allows(origin, operation, resource, name) == is_allowed, (*question, name)
+                        assert asked.authorize(origin, operation, resource, name) == is_allowed, (*question, name)
                         if operation in OPERATIONS_OF[resource]:
                             assert bool(asked.operations(origin, resource, name) >> operation & 1) == is_allowed
 

@@ -61,35 +61,35 @@ def loaded(*records: Message, super_users: tuple[str, ...] = (), default: bool =
 def test_super_users_and_the_node_itself_may_do_everything_before_acls_are_known() -> None:
     authorizer = Authorizer(["User:admin"])
     for asker in (origin("admin"), origin("ANONYMOUS", listener="")):
-        assert authorizer.allows(asker, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
+        assert authorizer.authorize(asker, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
         assert authorizer.operations(asker, TOPIC, "t") == ALL_OPERATIONS[TOPIC]
         assert authorizer.allows_some(asker, Operation.WRITE, TOPIC)
     with pytest.raises(ApiError, match="not known yet"):
-        authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
+        authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
 
 
 def test_a_right_that_is_taken_away_is_gone_at_once() -> None:
     authorizer = Authorizer([])
     image = publish(authorizer, EMPTY_IMAGE, record())
-    assert authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
-    assert authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
+    assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
+    assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
     publish(authorizer, image, RemoveAccessControlEntryRecord(id=uuid(1)))
-    assert not authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
+    assert not authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
 
 
 def test_hosts_are_written_as_java_writes_them() -> None:
     authorizer = loaded(record(host="0:0:0:0:0:0:0:1"))
-    assert authorizer.allows(origin(host="::1"), Operation.READ, TOPIC, "orders")
-    assert not authorizer.allows(origin(host="::2"), Operation.READ, TOPIC, "orders")
+    assert authorizer.authorize(origin(host="::1"), Operation.READ, TOPIC, "orders")
+    assert not authorizer.authorize(origin(host="::2"), Operation.READ, TOPIC, "orders")
 
 
 def test_the_log_has_kafkas_words(caplog: pytest.LogCaptureFixture) -> None:
     authorizer = loaded(record(), record(2, operation=Operation.WRITE, permission_type=Permission.DENY))
     caplog.set_level(logging.INFO, "kafka.authorizer.logger")
-    assert not authorizer.allows(origin(), Operation.WRITE, TOPIC, "orders", references=3)
-    assert not authorizer.allows(origin("bob"), Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
-    assert not authorizer.allows(origin("bob"), Operation.READ, TOPIC, "orders", log=False)
-    assert authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
+    assert not authorizer.authorize(origin(), Operation.WRITE, TOPIC, "orders", references=3)
+    assert not authorizer.authorize(origin("bob"), Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
+    assert not authorizer.authorize(origin("bob"), Operation.READ, TOPIC, "orders", log=False)
+    assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
     assert caplog.messages == [
         "Principal = User:alice is Denied operation = WRITE from host = 10.0.0.1 on resource = Topic:LITERAL:orders "
         "for request = Fetch with resourceRefCount = 3 based on rule MatchingAcl(acl=StandardAcl(resourceType=TOPIC, "
@@ -100,9 +100,9 @@ def test_the_log_has_kafkas_words(caplog: pytest.LogCaptureFixture) -> None:
     ]
     caplog.clear()
     caplog.set_level(logging.DEBUG, "kafka.authorizer.logger")
-    assert authorizer.allows(origin(), Operation.READ, TOPIC, "orders")
-    assert loaded(default=True).allows(origin(), Operation.READ, TOPIC, "orders")
-    assert loaded(super_users=("User:alice",)).allows(origin(), Operation.READ, TOPIC, "orders")
+    assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
+    assert loaded(default=True).authorize(origin(), Operation.READ, TOPIC, "orders")
+    assert loaded(super_users=("User:alice",)).authorize(origin(), Operation.READ, TOPIC, "orders")
     rules = [message.partition("based on rule ")[2].partition("(")[0] for message in caplog.messages]
     assert rules == ["MatchingAcl", "DefaultAllow", "SuperUser"]
     assert all("User:alice is Allowed operation = READ" in message for message in caplog.messages)
