@@ -17,6 +17,9 @@ class ProducerRecord(NamedTuple):
     line: int | None = None
     """The line of the input, for errors, if it differs from the number of the record."""
 
+    def place(self, number: int) -> str:
+        return f"Line {self.line}" if self.line else f"Record {number}"
+
 
 CREATE_TIME: Final = 1
 LOG_APPEND_TIME: Final = 2

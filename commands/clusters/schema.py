@@ -19,6 +19,7 @@ from client.schemas.registry import LATEST, PROTOBUF, Definition, Reference, Reg
 from commands.clusters.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.schemas.files import read_schema
+from commands.schemas.imports import ImportRegistrar
 from commands.schemas.locator import add_registry, open_registry
 from commands.schemas.options import add_type, number
 from commands.schemas.subjects import check, live_versions, prefix_errors, reasons_of, register, version_of
@@ -65,6 +66,14 @@ def add(parser: argparse.ArgumentParser) -> None:
         )
     register.add_argument(
         "--normalize", action="store_true", help="normalize the schema, so that property order is ignored"
+    )
+    register.add_argument(
+        "-I",
+        "--imports",
+        action="append",
+        default=[],
+        metavar="FOLDER",
+        help="also register the files that a .proto file imports from this folder, under their paths (repeatable)",
     )
     check.add_argument(
         "--version", type=number, metavar="N", help="against this version; default: those that the level requires"
@@ -170,6 +179,9 @@ def _run_register(options: argparse.Namespace) -> int:
     subject = options.subject
     with open_registry(options) as registry:
         definition = _read_definition(registry, options)
+        if options.imports:
+            registrar = ImportRegistrar(registry, options.imports, subject, definition.references or ())
+            definition = registrar.register_imports(options.file, definition, normalize=options.normalize)
         before = live_versions(registry, subject)
         schema_id = register(registry, subject, definition, options.file, normalize=options.normalize)
         found = registry.look_up(subject, definition, normalize=options.normalize)

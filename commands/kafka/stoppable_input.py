@@ -57,6 +57,12 @@ class StoppableInput:
             pass
         return self._read.startswith(mark) and bool(self._take(len(mark)))
 
+    def peek(self, size: int, /) -> bytes:
+        """Returns up to `size` bytes without consuming them. It waits only for the first."""
+        if not self._read:
+            self._is_more()
+        return bytes(self._read[:size])
+
     def _is_more(self) -> bool:
         """Reads more input, and returns whether there was any."""
         if self._is_at_end:

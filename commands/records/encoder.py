@@ -74,8 +74,7 @@ class RecordEncoder:
                 if self.value and value is not None:
                     value, headers = self.value.encode(value, headers)
             except SerializationError as error:
-                where = f"Line {record.line}" if record.line else f"Record {number}"
-                raise ClientError(f"{where}: its {part} does not match the schema: {error}") from None
+                raise ClientError(f"{record.place(number)}: its {part} does not match the schema: {error}") from None
             yield record._replace(key=key, value=value, headers=list(headers))
 
 

@@ -15,7 +15,10 @@ from commands.kafka.librdkafka import translate_properties
 from commands.records.template import Part, TemplateError, parse_template
 
 JSON: Final = "json"
-"""The only format that is not a template: one JSON object per line, as `consume` writes to a pipe."""
+"""One JSON object per record, as `consume` writes to a pipe."""
+CSV: Final = "csv"
+JSON_VALUES: Final = "jsonl"
+"""Only for `produce`: each JSON value of the input is the value of a record."""
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
@@ -57,8 +60,8 @@ def client_settings(
 
 def record_format(text: str) -> tuple[Part, ...] | str:
     """Parses the value of `--format`. An argparse type."""
-    if text == JSON:
-        return JSON
+    if text in (JSON, CSV):
+        return text
     try:
         return parse_template(text)
     except TemplateError as error:

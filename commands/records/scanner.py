@@ -11,7 +11,7 @@ import binascii
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Protocol, TypeAlias
 
-from admin.json_lines import parse_json_data, parse_json_line
+from admin.json_lines import parse_json_data
 from admin.records import ProducerRecord
 from admin.times import timestamp_ms
 from client.errors import ClientError
@@ -123,11 +123,6 @@ class MemorySource:
 _Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
 
 
-def json_records(source: Source) -> Iterator[ProducerRecord]:
-    """Yields the records of JSON lines, skipping empty lines."""
-    return _records(source, _json_record)
-
-
 def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
     """Yields the records of an input in the given format.
 
@@ -142,6 +137,8 @@ def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
 
 def check_scannable(parts: Sequence[Part]) -> None:
     """Raises TemplateError if `records` cannot parse this format."""
+    if all(isinstance(part, Text) for part in parts):
+        raise TemplateError("there is no such format: use csv, json, jsonl, or fields as in '%k %v\\n'")
     _steps(parts)
 
 
@@ -177,7 +174,7 @@ def _record(taken: _Input, steps: Sequence[_Step]) -> ProducerRecord:
     )
 
 
-def _records(source: Source, record: Callable[[_Input], ProducerRecord | None]) -> Iterator[ProducerRecord]:
+def _records(source: Source, record: Callable[[_Input], ProducerRecord]) -> Iterator[ProducerRecord]:
     taken = _Input(source)
     number = 0
     while True:
@@ -191,13 +188,7 @@ def _records(source: Source, record: Callable[[_Input], ProducerRecord | None]) 
             return
         except ClientError as error:
             raise ClientError(f"Record {number}: {error}") from None
-        if draft is not None:
-            yield draft
-
-
-def _json_record(taken: _Input) -> ProducerRecord | None:
-    line = taken.text(b"\n", is_last=True)
-    return parse_json_line(line) if line.strip() else None
+        yield draft
 
 
 def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:

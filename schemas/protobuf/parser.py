@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from schemas.errors import shown
-from schemas.limits import MAX_DEPTH, LimitExceededError
+from schemas.limits import MAX_DEPTH, LimitExceededError, checked_name
 from schemas.protobuf.elements import (
     MAX_NUMBER,
     SCALARS,
@@ -31,6 +31,7 @@ from schemas.protobuf.tokens import Tokens
 # protoc stops at 32, and the library reads no descriptor with more than 100.
 MAX_BRACES = MAX_DEPTH // 4
 NO_EDITIONS = "editions are not supported; use the syntax proto2 or proto3"
+_CLOSING = {"{": "}", "<": ">"}
 _LABELS = ("optional", "required", "repeated")
 
 
@@ -129,7 +130,7 @@ class _Parser:
     def _field(self, in_oneof: bool = False) -> Field:
         tokens = self._tokens
         line = tokens.line()
-        label = tokens.take() if tokens.text in _LABELS else None
+        label = next((each for each in _LABELS if tokens.skip_keyword(each)), None)
         field = Field(label, tokens.name("the type of a field"), "", 0, line=line)
         if field.type == "map" and tokens.skip("<"):
             field.key_type = tokens.word("the type of the map's keys")
@@ -211,7 +212,7 @@ class _Parser:
 
     def _argument(self) -> tuple[str, bool]:
         self._tokens.expect("(")
-        is_stream = self._tokens.skip("stream")
+        is_stream = self._tokens.skip_keyword("stream")
         name = self._tokens.name("the name of a message")
         self._tokens.expect(")")
         return name, is_stream
@@ -232,7 +233,7 @@ class _Parser:
         if is_custom:
             tokens.expect(")")
         while tokens.text.startswith("."):
-            path += filter(None, tokens.word("the name of a field").split("."))
+            path += filter(None, tokens.name("the name of a field").split("."))
             if tokens.skip("("):
                 path.append(f"({tokens.name('the name of an extension')})")
                 tokens.expect(")")
@@ -245,10 +246,10 @@ class _Parser:
         check_braces(depth)
         if tokens.kind == "string":
             return tokens.string("a value")
-        if tokens.skip("{"):
-            return self._entries(depth + 1)
+        if tokens.text in _CLOSING:
+            return self._entries(_CLOSING[tokens.take()], depth + 1)
         if not tokens.skip("["):
-            return Word(tokens.word("a value"))
+            return Word(tokens.signed_word("a value"))
         values = []
         while not tokens.skip("]"):
             values.append(self._value(depth + 1))
@@ -256,17 +257,20 @@ class _Parser:
                 tokens.expect(",")
         return values
 
-    def _entries(self, depth: int) -> dict[str, Value]:
+    def _entries(self, end: str, depth: int) -> dict[str, Value]:
         """A message in text format. The values of a key that is repeated become a list."""
         tokens = self._tokens
         entries: dict[str, Value] = {}
-        while not tokens.skip("}"):
+        while not tokens.skip(end):
             if tokens.skip("["):
-                key = f"[{tokens.name('the name of an extension')}]"
+                key = tokens.name("the name of an extension")
+                while tokens.skip("/"):  # The type URL of an Any.
+                    key = checked_name(f"{key}/{tokens.name('the name of a message')}")
+                key = f"[{key}]"
                 tokens.expect("]")
             else:
-                key = tokens.word("the name of a field or '}'")
-            if tokens.text != "{":
+                key = tokens.word(f"the name of a field or '{end}'")
+            if tokens.text not in (*_CLOSING, "["):
                 tokens.expect(":")
             value = self._value(depth)
             if key in entries:

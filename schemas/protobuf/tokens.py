@@ -22,6 +22,7 @@ _TOKEN = re.compile(
 )
 _ESCAPE = re.compile(r"\\(?:[xX]([0-9a-fA-F]{1,2})|([0-7]{1,3})|(.))", re.DOTALL)
 _INTEGER = re.compile(r"-?(?:0[xX][0-9a-fA-F]{1,16}|\d{1,20})")
+_OCTAL = re.compile(r"-?0[0-7]+")
 ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
@@ -65,6 +66,18 @@ class Tokens:
         self.take()
         return True
 
+    def skip_keyword(self, keyword: str) -> bool:
+        """Like `skip`, for a keyword before a type. A full name needs no space before its dot: `repeated.a.B`."""
+        if not self.text.startswith(f"{keyword}."):
+            return self.skip(keyword)
+        self.text = self.text.removeprefix(keyword)
+        return True
+
+    def signed_word(self, what: str) -> str:
+        """A minus sign may stand apart."""
+        word = self.word(what)
+        return word + self.word(what) if word == "-" else word
+
     def expect(self, text: str) -> None:
         if not self.skip(text):
             self.expected(f"'{text}'")
@@ -82,10 +95,11 @@ class Tokens:
         return name
 
     def integer(self, what: str) -> int:
+        sign = -1 if self.skip("-") else 1
         if not _INTEGER.fullmatch(self.text):
             self.expected(what)
         digits = self.take().lower()
-        return int(digits, 16 if "x" in digits else 10)
+        return sign * int(digits, 16 if "x" in digits else 8 if _OCTAL.fullmatch(digits) else 10)
 
     def string(self, what: str) -> str:
         """Adjacent string literals are concatenated."""

@@ -6,7 +6,8 @@ import pytest
 
 from admin.records import ProducerRecord
 from client.errors import ClientError
-from commands.records.scanner import MemorySource, TruncatedInputError, check_scannable, json_records, records
+from commands.records.json_input import whole_records
+from commands.records.scanner import MemorySource, TruncatedInputError, check_scannable, records
 from commands.records.template import TemplateError, parse_template
 
 
@@ -72,7 +73,7 @@ def test_a_format_must_tell_where_fields_end(template: str) -> None:
 @pytest.mark.parametrize(
     ("line", "why"),
     [
-        (b'{"key": "a", "vlaue": "b"}', "Record 2: .*vlaue"),
+        (b'{"key": "a", "vlaue": "b"}', "Line 2: .*vlaue"),
         (b'{"key": "a"}', "missing required field `value`"),
         (b'{"value": 5}', "its value is not a string"),
         (b'{"value": {"base64": "!"}}', "base64"),
@@ -82,7 +83,7 @@ def test_a_format_must_tell_where_fields_end(template: str) -> None:
 )
 def test_json_that_is_no_record_is_told(line: bytes, why: str) -> None:
     """A value that was misspelt would delete its key."""
-    lines = json_records(MemorySource(b'{"value": null}\n' + line + b"\n"))
-    assert next(lines) == ProducerRecord(None)
+    lines = whole_records([b'{"value": null}\n', line + b"\n"])
+    assert next(lines) == ProducerRecord(None, line=1)
     with pytest.raises(ClientError, match=why):
         next(lines)

@@ -1,0 +1,244 @@
+"""Converts the text of a CSV cell to the JSON value of a field type.
+
+Numbers and dates have regional forms. A cell that can be read in two ways follows an option, or else the file's
+unambiguous cells. Without either it is refused.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from datetime import UTC, date, datetime, time, tzinfo
+from decimal import Decimal
+from typing import Any, Final
+
+from schemas import InvalidValueError, json_values
+from schemas.field_types import CONTAINERS, FRACTIONS, INTEGERS, TIMES, FieldType, Kind
+
+OMITTED: Final[Any] = object()
+"""The field gets its default."""
+NUMBERS: Final = INTEGERS | FRACTIONS
+
+_BOOLEANS: Final = {
+    **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
+    **dict.fromkeys(("false", "f", "no", "n", "0"), False),
+}
+_NON_FINITE: Final = {
+    "nan": "NaN",
+    "inf": "Infinity",
+    "infinity": "Infinity",
+    "-inf": "-Infinity",
+    "-infinity": "-Infinity",
+}
+_NUMBER_FORMS: Final = {
+    mark: re.compile(
+        rf"[-+]?(?=[{mark}]?\d)(?:\d*|[1-9]\d{{0,2}}([{other} '\u2019\xa0\u202f])\d{{3}}(?:\1\d{{3}})*)"
+        rf"(?:[{mark}]\d*)?(?:[eE][-+]?\d+)?",
+        re.ASCII,
+    )
+    for mark, other in (".,", ",.")
+}
+"""By decimal mark: a number, with or without a separator of thousands."""
+_JSON_NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?", re.ASCII)
+_YEAR_FIRST: Final = re.compile(r"(\d{4})(?:[-/.](\d\d?)[-/.](\d\d?)|(\d\d)(\d\d))(?:[T ]+(.+))?", re.ASCII)
+_YEAR_LAST: Final = re.compile(r"(\d\d?)([-/.])(\d\d?)\2(\d{4})(?:,?[T ]+(.+))?", re.ASCII)
+_CLOCK: Final = re.compile(
+    r"(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?[ \u202f]?([AP]M)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?", re.ASCII | re.I
+)
+_PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
+"""The years 1980 to 2199. A number in another unit than the schema's lies outside them."""
+
+
+class CellError(ValueError):
+    """A cell does not fit its type, or is ambiguous. The message continues a sentence about the cell."""
+
+
+class Convention:
+    """One of two ways to write numbers or dates, which holds for a whole file."""
+
+    def __init__(self, chosen: str | None, readings: Callable[[str], dict[str, Any]], advice: str) -> None:
+        self._chosen = chosen
+        self._readings = readings
+        self._advice = advice
+
+    def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
+        """Returns None if the text has no reading. Raises CellError."""
+        found = self._readings(text)
+        if len(set(found.values())) == 1 and len(found) > 1:
+            return next(iter(found.values()))
+        if found and self._chosen is None:
+            if len(found) == 1:
+                [self._chosen] = found
+            else:
+                shown = {name for cell in later_cells() if len(each := self._readings(cell)) == 1 for name in each}
+                self._chosen = shown.pop() if len(shown) == 1 else None if shown else default
+            if self._chosen is None:
+                raise CellError(f"may be {' or '.join(map(str, found.values()))}: {self._advice}")
+        if found and self._chosen not in found:
+            raise CellError(f"is not written like the other cells, or as the options say ({self._chosen!r})")
+        return found.get(self._chosen or "")
+
+
+class CellParser:
+    def __init__(
+        self,
+        later_cells: Callable[[frozenset[Kind]], Iterable[str]],
+        delimiter: str,
+        *,
+        decimal_mark: str | None = None,
+        date_order: str | None = None,
+        zone: tzinfo | None = None,
+    ) -> None:
+        """`later_cells` returns the cells of these kinds in the current row and the next ones."""
+        self._later_cells = later_cells
+        self._delimiter = delimiter
+        self._numbers = Convention(decimal_mark, _number_readings, "give `--decimal-mark .` or `--decimal-mark ,`")
+        self._dates = Convention(date_order, _date_readings, "give `--date-order dmy` or `--date-order mdy`")
+        self._zone = zone
+
+    def parse(self, cell: str, type_: FieldType) -> Any:
+        """Raises CellError."""
+        kind, text = type_.kind, cell.strip()
+        is_text = kind in (Kind.STRING, Kind.BYTES, Kind.ANY)
+        if not (cell if is_text else text):
+            if type_.is_nullable or is_text:
+                return None if type_.is_nullable and kind is not Kind.ANY else ""
+            if type_.is_required:
+                raise CellError("is empty, and the field has no default")
+            return OMITTED
+        if is_text:
+            return cell
+        if kind in NUMBERS:
+            return self._number(text, kind)
+        if kind in TIMES:
+            return self._time(text, type_)
+        if kind is Kind.BOOLEAN:
+            if text.lower() not in _BOOLEANS:
+                raise CellError("is neither true nor false")
+            return _BOOLEANS[text.lower()]
+        if kind in CONTAINERS or (kind is Kind.UNION and _is_json_for(text, type_)):
+            try:
+                return json_values.load(text.encode())
+            except InvalidValueError as error:
+                raise CellError(f"must be JSON. {error}".rstrip(".")) from None
+        return cell if kind is Kind.UNION else text
+
+    def _number(self, text: str, kind: Kind) -> Any:
+        if kind in (Kind.FLOAT, Kind.DOUBLE) and text.lower() in _NON_FINITE:
+            return _NON_FINITE[text.lower()]
+        # Semicolons are the delimiter wherever a point separates thousands.
+        takes_point = self._delimiter == "," or (self._delimiter != ";" and kind not in INTEGERS)
+        default = "." if takes_point and "," not in text else None
+        try:
+            number = self._numbers.read(text, lambda: self._later_cells(NUMBERS), default)
+        except InvalidValueError as error:
+            raise CellError(f"is too long. {error}".rstrip(".")) from None
+        if number is None:
+            raise CellError("is not a number")
+        if kind in INTEGERS and "e" in text.lower():
+            raise CellError("has an exponent, so a spreadsheet may have rounded it: export the column as text")
+        whole = json_values.as_integer(number)
+        return (
+            whole if whole is not None and (kind in INTEGERS or (number and not number.as_tuple().exponent)) else number
+        )
+
+    def _time(self, text: str, type_: FieldType) -> Any:
+        kind = type_.kind
+        if kind is Kind.TIME:
+            clock, fraction = _clock(text)
+            return _with_fraction(clock.isoformat(), 8, fraction)
+        if kind is not Kind.DATE and type_.scale and text.isascii() and text.isdigit() and len(text) != 8:
+            if len(text) > 20 or int(text) // 10**type_.scale not in _PLAUSIBLE_S:
+                raise CellError("is a number in an unclear unit: write a time such as 2026-01-31T12:00:00Z")
+            seconds, rest = divmod(int(text), 10**type_.scale)
+            moment, fraction = datetime.fromtimestamp(seconds, UTC), str(rest).zfill(type_.scale)
+            moment = moment if kind is Kind.TIMESTAMP else moment.replace(tzinfo=None)
+            return _with_fraction(moment.isoformat(), 19, fraction)
+        day, rest_of_text = self._day(text)
+        clock, fraction = _clock(rest_of_text or "00:00")
+        if kind is Kind.DATE:
+            if clock.replace(tzinfo=None) != time() or fraction.strip("0"):
+                raise CellError("has a time, but the field is a date")
+            return day.isoformat()
+        moment = datetime.combine(day, clock)
+        if kind is Kind.TIMESTAMP and moment.tzinfo is None:
+            moment = self._in_zone(moment)
+        return _with_fraction(moment.isoformat(), 19, fraction)
+
+    def _day(self, text: str) -> tuple[date, str | None]:
+        """Returns the date, and the text after it."""
+        if found := _YEAR_FIRST.fullmatch(text):
+            day = _date(found[1], found[2] or found[4], found[3] or found[5])
+        elif found := _YEAR_LAST.fullmatch(text):
+            day = self._dates.read(text, lambda: self._later_cells(TIMES), "dmy" if found[2] == "." else None)
+        if found is None or day is None:
+            raise CellError("is not a date such as 2026-01-31")
+        return day, found.groups()[-1]
+
+    def _in_zone(self, moment: datetime) -> datetime:
+        if self._zone is None:
+            raise CellError("has no time zone: give one, as in `--time-zone UTC` or `--time-zone Europe/Paris`")
+        earlier, later = (moment.replace(tzinfo=self._zone, fold=fold) for fold in (0, 1))
+        if earlier.utcoffset() != later.utcoffset():
+            raise CellError(f"occurs twice or never in {self._zone}, because the clocks change: add its offset")
+        return earlier
+
+
+def is_regional(cell: str) -> bool:
+    """Returns whether a cell looks like a number with a comma, or like a date that does not begin with its year."""
+    return bool(("," in cell and any(form.fullmatch(cell) for form in _NUMBER_FORMS.values())) or _date_readings(cell))
+
+
+def _is_json_for(text: str, union: FieldType) -> bool:
+    kinds = {each.kind for each in union.members.values()}
+    if _JSON_NUMBER.fullmatch(text):
+        return bool(kinds & NUMBERS)
+    return Kind.BOOLEAN in kinds if text in ("true", "false") else text.startswith(("{", "[")) and _is_json(text)
+
+
+def _is_json(text: str) -> bool:
+    try:
+        json_values.load(text.encode())
+    except InvalidValueError:
+        return False
+    return True
+
+
+def _number_readings(text: str) -> dict[str, Decimal]:
+    text = text.strip().replace("\u2212", "-")
+    return {
+        mark: json_values.parse_number(text.replace(found[1] or "_", "").replace(mark, "."))
+        for mark, form in _NUMBER_FORMS.items()
+        if (found := form.fullmatch(text))
+    }
+
+
+def _date_readings(text: str) -> dict[str, date]:
+    found = _YEAR_LAST.fullmatch(text.strip())
+    orders = {"dmy": (found[3], found[1]), "mdy": (found[1], found[3])} if found else {}
+    return {order: day for order, parts in orders.items() if found and (day := _date(found[4], *parts))}
+
+
+def _date(year: str, month: str, day: str) -> date | None:
+    try:
+        return date(int(year), int(month), int(day))
+    except ValueError:
+        return None
+
+
+def _clock(text: str) -> tuple[time, str]:
+    """Returns a time in whole seconds, and the digits after them, which may be more than Python's classes hold."""
+    found = _CLOCK.fullmatch(text)
+    try:
+        if found is None or (found[5] and not 1 <= int(found[1]) <= 12):
+            raise ValueError
+        hour = int(found[1]) % 12 + 12 * (found[5].upper() == "PM") if found[5] else int(found[1])
+        zone = (found[6] or "").upper().replace("UTC", "Z")
+        return time.fromisoformat(f"{hour:02}:{found[2]}:{found[3] or '00'}{zone}"), found[4] or ""
+    except ValueError:
+        raise CellError("has no time such as 12:00:00") from None
+
+
+def _with_fraction(text: str, position: int, fraction: str) -> str:
+    digits = fraction.rstrip("0")
+    return f"{text[:position]}{'.' if digits else ''}{digits}{text[position:].replace('+00:00', 'Z')}"

@@ -1,0 +1,166 @@
+"""Converts the rows of a CSV file to records, whose values are JSON objects with a field for each column.
+
+Without a schema every cell stays a string, because `007` and `1.10` are not always numbers.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, NamedTuple
+
+from admin.name_matching import did_you_mean
+from admin.records import ProducerRecord
+from client.errors import ClientError
+from client.escaping import escape
+from commands.records.csv_cells import OMITTED, CellError, CellParser, is_regional
+from commands.records.csv_output import KEY, VALUE
+from commands.records.csv_table import LOOK_AHEAD_ROWS, CsvTable, Row
+from schemas import json_values
+from schemas.field_types import FieldType, Kind
+
+_TEXT: Final = FieldType(Kind.STRING)
+
+
+class _Column(NamedTuple):
+    place: int
+    name: str
+    path: tuple[str, ...]
+    """It is empty if the cell is the whole key or value."""
+    type: FieldType
+
+
+class CsvReader:
+    def __init__(
+        self, lines: Iterable[bytes], options: argparse.Namespace, key: FieldType | None, value: FieldType | None
+    ) -> None:
+        """`key` and `value` are the types of the schemas, if there are any. Raises ClientError."""
+        self._table = table = CsvTable(lines, options.delimiter, options.skip_lines or 0, options.columns or ())
+        self._key_type, self._value_type = key, value
+        self._has_tombstones = options.tombstones
+        self._row = Row(0, [])
+        self._parser = CellParser(
+            self._later_cells,
+            table.delimiter,
+            decimal_mark=options.decimal_mark,
+            date_order=options.date_order,
+            zone=options.time_zone,
+        )
+        key_name = options.key_column or (KEY if KEY in table.names else None)
+        if key_name is not None and table.names and key_name not in table.names:
+            raise ClientError(f"The header has no column {key_name!r}{did_you_mean(key_name, table.names)}")
+        self._key = (
+            _Column(table.names.index(key_name), key_name, (), key or _TEXT) if key_name in table.names else None
+        )
+        self._columns = list(_value_columns(table.names, key_name, value))
+        self._unnoted = list(self._columns) if value is None else []
+
+    def __iter__(self) -> Iterator[ProducerRecord]:
+        for row in self._table:
+            self._row = row
+            yield ProducerRecord(self._value(), self._record_key(), line=self._row.line)
+            if self._unnoted and self._row.line < LOOK_AHEAD_ROWS:
+                self._note_regional_cells()
+
+    def _record_key(self) -> bytes | None:
+        if self._key is None or not (cell := self._row.cells[self._key.place]):
+            return None
+        return cell.encode() if self._key_type is None else json_values.dump(self._parse(self._key))
+
+    def _value(self) -> bytes | None:
+        cells = self._row.cells
+        others = (each for each in self._columns if self._key is None or each.place != self._key.place)
+        if self._has_tombstones and not any(cells[each.place] for each in others):
+            return None
+        value: dict[str, Any] = {}
+        # A nested record whose cells are all empty is null, or gets its default.
+        filled = {each.path[:size] for each in self._columns for size in range(len(each.path)) if cells[each.place]}
+        for column in self._columns:
+            if not column.path:
+                if cells[column.place] or len(self._columns) == 1:
+                    return self._whole_value(column)
+            else:
+                self._put(value, column, filled)
+        return json_values.dump(value)
+
+    def _whole_value(self, column: _Column) -> bytes:
+        if self._value_type is None:
+            return self._row.cells[column.place].encode()
+        value = self._parse(column)
+        return json_values.dump(None if value is OMITTED else value)
+
+    def _put(self, target: dict[str, Any], column: _Column, filled: set[tuple[str, ...]]) -> None:
+        for size, step in enumerate(column.path[:-1], 1):
+            outer = self._value_type and self._value_type.at(column.path[:size])
+            if column.path[:size] not in filled and outer and (outer.is_nullable or not outer.is_required):
+                if outer.is_nullable:
+                    target[step] = None
+                return
+            target = target.setdefault(step, {})
+        if (value := self._parse(column)) is not OMITTED:
+            target[column.path[-1]] = value
+
+    def _parse(self, column: _Column) -> Any:
+        cell = self._row.cells[column.place]
+        try:
+            return self._parser.parse(cell, column.type)
+        except CellError as error:
+            raise ClientError(f"Line {self._row.line}, column {column.name!r}: {cell[:100]!r} {error}") from None
+
+    def _later_cells(self, kinds: frozenset[Kind]) -> Iterator[str]:
+        places = [each.place for each in self._columns if each.type.kind in kinds]
+        rows = (self._row, *self._table.look_ahead())
+        return (row.cells[place] for row in rows for place in places if place < len(row.cells))
+
+    def _note_regional_cells(self) -> None:
+        for column in [each for each in self._unnoted if is_regional(self._row.cells[each.place])]:
+            self._unnoted.remove(column)
+            text = f"Column {column.name!r} has {self._row.cells[column.place]!r}, which is written as that text"
+            print(f"WARN {escape(text)}. Only a schema converts numbers and dates.", file=sys.stderr)
+
+
+def _value_columns(names: list[str], key_name: str | None, value: FieldType | None) -> Iterator[_Column]:
+    taken: dict[tuple[str, ...], str] = {}
+    for place, name in enumerate(names):
+        if not name or name == KEY:
+            continue
+        found = ((), value or _TEXT) if name == VALUE else ((name,), _TEXT) if value is None else _field(name, value)
+        if found is None and name != key_name:
+            assert value is not None
+            if value.kind is not Kind.RECORD:
+                raise ClientError(f"The schema is not a record, so the header must name the value's column {VALUE}")
+            raise ClientError(f"The schema has no field for column {name!r}{did_you_mean(name, list(value.members))}")
+        if found is not None:
+            path = found[0]
+            for other, other_name in taken.items() if value is not None else ():
+                if path and other and other[: len(path)] == path[: len(other)]:
+                    raise ClientError(f"The columns {other_name!r} and {name!r} are for the same field")
+            taken[path] = name
+            yield _Column(place, name, *found)
+
+
+def _field(name: str, type_: FieldType) -> tuple[tuple[str, ...], FieldType] | None:
+    """Finds the field of a column such as `price`, `Unit Price` or `address.city`."""
+    if type_.kind in (Kind.MAP, Kind.ANY):
+        return (name,), type_.at([name]) or type_
+    if type_.kind is not Kind.RECORD:
+        return None
+    if (found := _member(name, type_)) is not None:
+        return (found,), type_.members[found]
+    first, has_dot, rest = name.partition(".")
+    outer = _member(first, type_) if has_dot else None
+    inner = None if outer is None else _field(rest, type_.members[outer])
+    return None if outer is None or inner is None else ((outer, *inner[0]), inner[1])
+
+
+def _member(name: str, record: FieldType) -> str | None:
+    if name in record.members:
+        return name
+    similar = [each for each in record.members if _folded(each) == _folded(name)]
+    return similar[0] if len(similar) == 1 else None
+
+
+def _folded(name: str) -> str:
+    return re.sub(r"[\s_-]", "", name).casefold()

@@ -1,0 +1,144 @@
+"""Splits CSV into its header and rows. It finds the delimiter, and refuses a file whose layout is in doubt."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice, tee
+from typing import Final, NamedTuple
+
+from client.errors import ClientError
+from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
+
+DELIMITERS: Final = ",;\t|"
+LOOK_AHEAD_ROWS: Final = 1000
+_NAMED_DELIMITER: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
+"""Excel's first line that names the delimiter."""
+_DATA: Final = re.compile(r"[-+]?\d[\d.,/:\sTZ+-]*", re.ASCII)
+_JSON: Final = re.compile(r'[\s\[]*[{\[]\s*(?:"|$)')
+_ABOVE: Final = "if lines come before the header, skip them with --skip-lines"
+
+
+class Row(NamedTuple):
+    line: int
+    cells: list[str]
+
+
+class CsvTable:
+    def __init__(
+        self, lines: Iterable[bytes], delimiter: str | None = None, skip_lines: int = 0, columns: Sequence[str] = ()
+    ) -> None:
+        """Reads the header, unless `columns` replaces it. Raises ClientError."""
+        csv.field_size_limit(RECORD_BYTES_MAX)
+        texts = _texts(lines)
+        self._skipped = sum(1 for _ in islice(texts, skip_lines))
+        for first in texts:
+            if named := _NAMED_DELIMITER.fullmatch(first):
+                delimiter = delimiter or named[1]
+            elif first.strip(DELIMITERS + ' "\r\n'):
+                break
+            self._skipped += 1
+        else:
+            first = ""
+        if not columns and _JSON.match(first):
+            raise ClientError(f"Line {self._skipped + 1} looks like JSON: read it with `-f jsonl`")
+        texts = chain([first], texts)
+        if delimiter is None:
+            texts, sample = tee(texts)
+            delimiter = _find_delimiter(sample, self._skipped + 1)
+        self.delimiter = delimiter
+        self._line_end = first[len(first.rstrip("\r\n")) :]
+        self._reader = csv.reader(texts, delimiter=delimiter, strict=True, skipinitialspace=f"{delimiter} " in first)
+        self._rows = self._read_rows()
+        self._ahead: deque[Row] = deque()
+        self._header = Row(0, list(columns)) if columns else next(self._rows, Row(0, []))
+        self.names = [name.strip() for name in self._header.cells]
+        """The name of each column. An unnamed column has no data."""
+        self._check_header()
+
+    def __iter__(self) -> Iterator[Row]:
+        """Yields rows with a cell for each name. Raises ClientError."""
+        while row := (self._ahead.popleft() if self._ahead else next(self._rows, None)):
+            if row.cells != self._header.cells:  # Files that were joined repeat their header.
+                yield self._checked(row)
+
+    def look_ahead(self) -> Iterable[Row]:
+        """Returns the next rows without consuming them."""
+        self._ahead.extend(islice(self._rows, LOOK_AHEAD_ROWS - len(self._ahead)))
+        return self._ahead
+
+    def _read_rows(self) -> Iterator[Row]:
+        while True:
+            line = self._skipped + self._reader.line_num + 1
+            try:
+                cells = next(self._reader, None)
+            except csv.Error as error:
+                if "end of data" in str(error):
+                    raise TruncatedInputError(f"The input ends inside a quote that begins in line {line}") from None
+                raise ClientError(f'Line {line}: {error}; a quote inside a quoted cell is written as ""') from None
+            if cells is None:
+                return
+            if self._skipped + self._reader.line_num > line and "\r" in self._line_end:
+                cells = [cell.replace(self._line_end, "\n") for cell in cells]
+            if any(map(str.strip, cells)):
+                yield Row(line, cells)
+
+    def _check_header(self) -> None:
+        where, names = f"Line {self._header.line}" if self._header.line else "--columns", list(filter(None, self.names))
+        if repeated := [name for name, count in Counter(names).items() if count > 1]:
+            raise ClientError(f"{where}: two columns have the name {repeated[0]!r}")
+        if not self._header.line:
+            return
+        if data := next(filter(_DATA.fullmatch, names), None):
+            raise ClientError(f"{where} should name the columns, but has {data!r}: name them with --columns; {_ABOVE}")
+        if all(name[0] == name[-1] == "'" for name in names) or (len(names) == 1 and self.delimiter in names[0]):
+            raise ClientError(f"{where}: CSV has double quotes around single cells, and no other quotes")
+
+    def _checked(self, row: Row) -> Row:
+        line, cells = row
+        named = max(index for index, name in enumerate(self.names) if name) + 1 if "" in self.names else len(self.names)
+        if len(cells) < named or any(map(str.strip, cells[len(self.names) :])):
+            raise ClientError(
+                f"Line {line} has {len(cells)} cells, and the header has {named}: quote a cell that contains "
+                f"{self.delimiter!r}; {_ABOVE}"
+            )
+        for index, (name, cell) in enumerate(zip(self.names, cells, strict=False)) if "" in self.names else ():
+            if cell.strip() and not name:
+                raise ClientError(f"Line {line}: column {index + 1} has data, but no name in the header; {_ABOVE}")
+        return row
+
+
+def _texts(lines: Iterable[bytes]) -> Iterator[str]:
+    """Classic Mac OS ends lines with a carriage return alone."""
+    for number, line in enumerate(chain.from_iterable(each.splitlines(keepends=True) for each in lines), 1):
+        try:
+            yield line.decode()
+        except UnicodeDecodeError:
+            raise ClientError(
+                f"Line {number} is not UTF-8: name the encoding, as in `--charset windows-1252`"
+            ) from None
+
+
+def _find_delimiter(texts: Iterator[str], line: int) -> str:
+    """Returns the delimiter that splits the header. If several do, the first row decides."""
+    samples = dict(zip(DELIMITERS, tee(islice(texts, LOOK_AHEAD_ROWS), len(DELIMITERS)), strict=True))
+    widths = {each: _widths(sample, each) for each, sample in samples.items()}
+    header = {each: next(widths[each], 0) for each in DELIMITERS}
+    found = [each for each in DELIMITERS if header[each] > 1]
+    if len(found) > 1:
+        found = [each for each in found if next(widths[each], header[each]) == header[each]] or found
+    elif not found and (other := next((each for each in DELIMITERS[1:] if next(widths[each], 0) > 1), None)):
+        raise ClientError(f"Line {line} has one column, but the next has {other!r}: give --delimiter; {_ABOVE}")
+    if len(found) > 1:
+        raise ClientError(f"Line {line}: the delimiter may be {' or '.join(map(repr, found))}: give --delimiter")
+    return found[0] if found else ","
+
+
+def _widths(texts: Iterator[str], delimiter: str) -> Iterator[int]:
+    try:
+        rows = csv.reader(texts, delimiter=delimiter, skipinitialspace=True, strict=True)
+        yield from (len(cells) for cells in rows if any(map(str.strip, cells)))
+    except csv.Error:
+        yield 0

@@ -1,0 +1,88 @@
+"""The options of `produce` and `consume` that describe a CSV or JSON file."""
+
+from __future__ import annotations
+
+import argparse
+import codecs
+from datetime import UTC, tzinfo
+from typing import Final
+
+from commands.clusters.arguments import usage_error
+from commands.records.options import CSV, JSON_VALUES
+
+_ONLY_FOR_CSV: Final = ("delimiter", "columns", "skip_lines", "decimal_mark", "date_order", "time_zone")
+
+
+def add_input(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("CSV and JSON files")
+    group.add_argument("--key-column", metavar="NAME", help="the column, or the field of jsonl, that is the key")
+    group.add_argument(
+        "--charset", type=_charset, metavar="NAME", help="such as windows-1252; UTF-8 and UTF-16 are found"
+    )
+    group.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="comma, semicolon, tab and | are found")
+    group.add_argument("--columns", type=_names, metavar="NAME,...", help="the columns of a file without a header row")
+    group.add_argument("--skip-lines", type=_count, metavar="N", help="skip this many lines, such as a title")
+    group.add_argument("--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if numbers leave it open")
+    group.add_argument("--date-order", choices=("dmy", "mdy"), help="for dates such as 01/02/2026")
+    group.add_argument(
+        "--time-zone", type=_zone, metavar="ZONE", help="for times without one, such as UTC or Asia/Tokyo"
+    )
+
+
+def add_output(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--columns",
+        type=_names,
+        metavar="NAME,...",
+        help="the columns of csv: fields such as a.b, and kafka_key, kafka_value, kafka_topic, kafka_partition, "
+        "kafka_offset, kafka_time, kafka_headers",
+    )
+    parser.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="the delimiter of csv (default: a comma)")
+
+
+def check_file_options(options: argparse.Namespace) -> None:
+    """Refuses an option that the format would ignore."""
+    for name in _ONLY_FOR_CSV if options.format != CSV else ():
+        if getattr(options, name, None) is not None:
+            usage_error(options, f"--{name.replace('_', '-')} needs `-f csv`")
+    if getattr(options, "key_column", None) is not None and options.format not in (CSV, JSON_VALUES):
+        usage_error(options, "--key-column needs `-f csv` or `-f jsonl`")
+    if getattr(options, "charset", None) is not None and (options.values or isinstance(options.format, tuple)):
+        usage_error(options, "--charset is for lines, csv and JSON in a file or a pipe")
+
+
+def _charset(text: str) -> str:
+    try:
+        b"\0\0\0\0".decode(text)  # It refuses codecs that are not for text.
+        return codecs.lookup(text).name
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an encoding such as windows-1252") from None
+
+
+def _delimiter(text: str) -> str:
+    delimiter = "\t" if text in ("\\t", "tab") else text
+    if len(delimiter) != 1 or delimiter in '"\r\n':
+        raise argparse.ArgumentTypeError(f"{text!r} is not a delimiter: write one character, or tab")
+    return delimiter
+
+
+def _names(text: str) -> list[str]:
+    names = [name.strip() for name in text.split(",")]
+    if not all(names):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of columns: write it as id,price")
+    return names
+
+
+def _count(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) < 10):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of lines")
+    return int(text)
+
+
+def _zone(text: str) -> tzinfo:
+    from zoneinfo import ZoneInfo
+
+    try:
+        return UTC if text.upper() in ("UTC", "Z") else ZoneInfo(text)
+    except (LookupError, ValueError, OSError):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time zone such as UTC or Europe/Paris") from None

@@ -1,0 +1,130 @@
+"""Reads JSON values from lines, from one array, or from indented values that follow each other."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from typing import Any, Final
+
+import msgspec
+
+from admin.json_lines import FIELDS, parse_json_line
+from admin.records import ProducerRecord
+from client.errors import ClientError
+from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
+
+_TOKEN: Final = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"?|[\[\]{},]|[^\s"\[\]{},]+')
+_RAW: Final = msgspec.json.Decoder(msgspec.Raw)
+_FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
+
+
+class JsonValues:
+    """Iterates over the values, each with the number of its first line. The first line decides on the layout."""
+
+    def __init__(self, lines: Iterable[bytes]) -> None:
+        self._lines = ((number, line) for number, line in enumerate(lines, 1) if line.strip())
+        self.is_array = False
+
+    def __iter__(self) -> Iterator[tuple[int, bytes]]:
+        head = [each for each in [next(self._lines, None)] if each]
+        if not head:
+            return
+        is_complete, self.is_array = is_json(head[0][1]), head[0][1].lstrip().startswith(b"[")
+        if is_complete and self.is_array and (second := next(self._lines, None)):
+            head.append(second)
+            self.is_array = False  # Each line has an array.
+        lines = chain(head, self._lines)
+        yield from lines if is_complete and not self.is_array else _split(lines, is_array=self.is_array)
+
+
+def is_json(text: bytes) -> bool:
+    try:
+        _RAW.decode(text)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return False
+    return True
+
+
+def _split(lines: Iterable[tuple[int, bytes]], *, is_array: bool) -> Iterator[tuple[int, bytes]]:
+    """Finds the ends of values. The caller's parser checks their content."""
+    held, first, depth = bytearray(), 0, 0
+    expected = "[" if is_array else "a value"
+    for number, line in lines:
+        start = 0
+        for found in _TOKEN.finditer(line):
+            token = found[0]
+            if not depth:
+                if following := _AFTER_SIGN.get((expected, token)):
+                    expected = following
+                    continue
+                if "a value" not in expected or token in (b",", b"]", b"}"):
+                    shown = token[:40].decode(errors="replace")
+                    raise ClientError(f"Line {number}: it is not JSON: expected {expected}, but found {shown!r}")
+                first, start = number, found.start()
+            depth += (token in (b"{", b"[")) - (token in (b"}", b"]"))
+            if not depth:
+                yield first, bytes(held) + line[start : found.end()]
+                held.clear()
+                expected = ", or ]" if is_array else "a value"
+        if depth:
+            held += line[start:]
+            if len(held) > RECORD_BYTES_MAX:
+                raise ClientError(f"Line {first}: the value does not end in {RECORD_BYTES_MAX >> 20} MB")
+    if depth or (is_array and expected != "the end"):
+        raise TruncatedInputError(f"The input ends inside {f'the value of line {first}' if depth else 'its array'}")
+
+
+_AFTER_SIGN: Final = {
+    ("[", b"["): "a value or ]",
+    ("a value or ]", b"]"): "the end",
+    (", or ]", b","): "a value or ]",
+    (", or ]", b"]"): "the end",
+}
+"""The states between the elements of an array, by state and token."""
+
+
+def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[ProducerRecord]:
+    """Yields a record for each JSON value. Raises ClientError."""
+    return (_value_record(number, text, key_field) for number, text in JsonValues(lines))
+
+
+def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
+    """Yields records as `consume` prints them. An array of anything else holds values. Raises ClientError."""
+    values, has_records = JsonValues(lines), None
+    for number, text in values:
+        if has_records is None:
+            names = _fields_of(text).keys()
+            has_records = not values.is_array or "value" in names or bool(names and names <= FIELDS)
+        try:
+            record = parse_json_line(text)._replace(line=number) if has_records else None
+        except ClientError as error:
+            raise ClientError(f"Line {number}: {error}") from None
+        yield record or _value_record(number, text, None)
+
+
+def _value_record(number: int, text: bytes, key_field: str | None) -> ProducerRecord:
+    from schemas import InvalidValueError, json_values
+
+    try:
+        value = json_values.compact(text)
+    except InvalidValueError as error:
+        advice = "; name another encoding with --charset" if "utf-8" in str(error).lower() else ""
+        raise ClientError(f"Line {number}: {str(error).rstrip('.')}{advice}") from None
+    except RecursionError:
+        raise ClientError(f"Line {number}: the value is nested too deeply") from None
+    if key_field is None:
+        return ProducerRecord(value, line=number)
+    if (raw := _fields_of(value).get(key_field)) is None:
+        raise ClientError(f"Line {number}: the value has no field {key_field!r} for the key")
+    key = bytes(raw)
+    return ProducerRecord(
+        value, None if key == b"null" else msgspec.json.decode(key).encode() if key[:1] == b'"' else key, line=number
+    )
+
+
+def _fields_of(text: bytes) -> dict[str, Any]:
+    try:
+        return _FIELDS.decode(text)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return {}

@@ -1,0 +1,95 @@
+"""Reads text in the encodings in which editors, Windows and spreadsheets save it, and passes it on in UTF-8."""
+
+from __future__ import annotations
+
+import codecs
+from collections.abc import Iterator
+from typing import Final, Protocol
+
+from client.errors import ClientError
+from commands.records.scanner import RECORD_BYTES_MAX, Source
+
+_MARKS: Final = (
+    (codecs.BOM_UTF8, "utf-8"),
+    (codecs.BOM_UTF32_LE, "utf-32-le"),
+    (codecs.BOM_UTF32_BE, "utf-32-be"),
+    (codecs.BOM_UTF16_LE, "utf-16-le"),
+    (codecs.BOM_UTF16_BE, "utf-16-be"),
+)
+_NOT_TEXT: Final = {
+    b"\x1f\x8b": "compressed: pipe it through `gunzip`",
+    b"PK\x03\x04": "a workbook or a ZIP archive: save the sheet as CSV",
+    b"\xd0\xcf\x11\xe0": "an Excel workbook: save the sheet as CSV",
+    b"PAR1\x15": "a Parquet file: export it as CSV or JSON",
+    b"Obj\x01": "an Avro data file: `avro-tools tojson` converts it",
+}
+
+
+class Stream(Source, Protocol):
+    signal: int | None
+
+    def skip(self, mark: bytes) -> bool:
+        """Skips `mark` if the input continues with it, and returns whether it did."""
+
+    def peek(self, size: int, /) -> bytes:
+        """Returns up to `size` bytes without consuming them. It waits only for the first."""
+
+
+def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
+    """A byte order mark overrides `charset`. If the input `is_text`, UTF-16 needs no mark. Raises ClientError."""
+    # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
+    marks = (each for each in _MARKS if is_text or each[0][0])
+    encoding = next((name for mark, name in marks if stream.skip(mark)), charset)
+    if is_text and encoding is None:
+        start = stream.peek(8)
+        if cause := next((cause for mark, cause in _NOT_TEXT.items() if start.startswith(mark)), None):
+            raise ClientError(f"The input is {cause}")
+        if len(start) > 1 and start[:2].count(0) == 1:
+            encoding = "utf-16-le" if start[0] else "utf-16-be"
+    return stream if encoding in (None, "utf-8") else _Transcoder(stream, encoding)
+
+
+def lines_of(source: Source) -> Iterator[bytes]:
+    """Yields the lines with their ends. Raises ClientError."""
+    while line := source.until(b"\n", RECORD_BYTES_MAX):
+        if len(line) == RECORD_BYTES_MAX:
+            raise ClientError(f"The input has a line of more than {RECORD_BYTES_MAX >> 20} MB")
+        # Files that were joined have a mark in the middle, and editors of DOS end a file with Ctrl-Z.
+        yield line.removeprefix(codecs.BOM_UTF8).removesuffix(b"\x1a")
+
+
+class _Transcoder:
+    _CHUNK_BYTES: Final = 1 << 16
+
+    def __init__(self, stream: Stream, encoding: str) -> None:
+        self._stream = stream
+        self._encoding = encoding
+        self._decoder = codecs.getincrementaldecoder(encoding)()
+        self._read = bytearray()
+
+    def until(self, end: bytes, size: int, /) -> bytes:
+        searched = 0
+        while (found := self._read.find(end, searched)) < 0 and len(self._read) < size:
+            searched = max(0, len(self._read) - len(end) + 1)
+            if not self._read_more():
+                # A piece that a signal has cut off is not a record.
+                return self._take(size) if self._stream.signal is None else b""
+        return self._take(size if found < 0 else min(size, found + len(end)))
+
+    def exactly(self, size: int, /) -> bytes:
+        while len(self._read) < size and self._read_more():
+            pass
+        return self._take(size)
+
+    def _read_more(self) -> bool:
+        data = self._stream.exactly(len(self._stream.peek(self._CHUNK_BYTES)))
+        try:
+            self._read += self._decoder.decode(data, final=not data and self._stream.signal is None).encode()
+        except UnicodeError as error:
+            raise ClientError(f"The input is not valid {self._encoding}: {getattr(error, 'reason', error)}") from None
+        return bool(data)
+
+    def _take(self, size: int) -> bytes:
+        taken = bytes(self._read[:size])
+        del self._read[:size]
+        return taken

@@ -1,0 +1,89 @@
+"""Registers the files that a .proto file imports, each under its import path, as Confluent's serializers do."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from client.errors import ClientError
+from client.escaping import escape
+from client.schemas.registry import DEPTH_MAX, PROTOBUF, Definition, Reference, Registry, context_prefix
+from commands.schemas.files import read_schema
+from commands.schemas.subjects import prefix_errors, register
+
+if TYPE_CHECKING:
+    from schemas import Schema
+
+
+class ImportRegistrar:
+    def __init__(self, registry: Registry, folders: Sequence[str], subject: str, given: Sequence[Reference]) -> None:
+        """The imports go into the context of `subject`. An import that is `given` a reference is not read."""
+        self._registry = registry
+        self._folders = folders
+        self._context = context_prefix(subject)
+        self._references = {each.name: each for each in given}
+        self._parsed: dict[str, Schema] = {}
+        self._files: dict[str, tuple[str, Definition, Schema]] = {}
+        """By import path, dependencies first."""
+
+    def register_imports(self, file: str, definition: Definition, *, normalize: bool) -> Definition:
+        """Returns the definition with its references. A missing or invalid file fails before any is registered."""
+        if definition.schema_type != PROTOBUF:
+            raise ClientError(f"{file}: only a .proto file has imports; name other references with --reference")
+        schema = self._parse(file, definition, ())
+        for path, (name, imported, parsed) in self._files.items():
+            self._references[path] = self._register(path, name, self._with_references(imported, parsed), normalize)
+        return self._with_references(definition, schema)
+
+    def _parse(self, file: str, definition: Definition, importers: tuple[str, ...]) -> Schema:
+        from schemas import InvalidSchemaError, parse
+
+        try:
+            paths = parse(PROTOBUF, definition.schema, stored=True).imports
+            return parse(PROTOBUF, definition.schema, {each: self._import(each, file, importers) for each in paths})
+        except InvalidSchemaError as error:
+            raise ClientError(f"{file}: {error}") from None
+
+    def _import(self, path: str, importer: str, importers: tuple[str, ...]) -> Schema:
+        if path in importers or len(importers) >= DEPTH_MAX:
+            chain = " -> ".join((*importers, path)[-5:])
+            raise ClientError(escape(f"The imports form a cycle, or a chain of more than {DEPTH_MAX}: {chain}"))
+        if path in self._parsed:
+            return self._parsed[path]
+        if (given := self._references.get(path)) is not None:
+            subject = given.subject if context_prefix(given.subject) else self._context + given.subject
+            version = self._registry.version(subject, given.version)
+            schema = self._registry.parsed(version, version.subject)
+        else:
+            file = self._find(path, importer)
+            definition = read_schema(file, PROTOBUF)
+            schema = self._parse(file, definition, (*importers, path))
+            self._files[path] = (file, definition, schema)
+        return self._parsed.setdefault(path, schema)
+
+    def _find(self, path: str, importer: str) -> str:
+        if path.startswith("/") or ".." in PurePosixPath(path).parts or not path.isprintable():
+            raise ClientError(f"{importer} imports {path!r}, which is not a path inside a folder")
+        found = next((file for folder in self._folders if (file := Path(folder, path)).is_file()), None)
+        if found is None:
+            raise ClientError(f"{importer} imports {path!r}, which is not in {' or '.join(self._folders)}")
+        return str(found)
+
+    def _with_references(self, definition: Definition, schema: Schema) -> Definition:
+        return msgspec.structs.replace(definition, references=tuple(self._references[each] for each in schema.imports))
+
+    def _register(self, path: str, file: str, definition: Definition, normalize: bool) -> Reference:
+        subject = self._context + path
+        with prefix_errors(file):
+            version = self._registry.look_up(subject, definition, normalize=normalize)
+        if version is None:
+            schema_id = register(self._registry, subject, definition, file, normalize=normalize)
+            print(escape(f"Registered {file} under {subject} with id {schema_id}."), file=sys.stderr)
+            version = self._registry.look_up(subject, definition, normalize=normalize) or self._registry.version(
+                subject
+            )
+        return Reference(path, path, version.version)
