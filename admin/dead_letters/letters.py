@@ -1,7 +1,7 @@
 """Reads the dead letters of a share group, and keeps track of the ones that were replayed.
 
 That progress is stored in a compacted topic, because committed offsets expire and cannot describe a range of time. Each
-record there has a group and a partition of a dead letter topic as its key, and ranges of offsets as its value.
+record there has a group and a partition of a dead letter topic as its key, and a `_Progress` as its value.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from client.advice import command
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import batches_of, next_offset
-from client.offsets import EARLIEST, LATEST, leaders, offsets_at
+from client.offsets import EARLIEST, LATEST, leaders, offsets_at, offsets_since
 from client.producer import NewRecord, Producer
 from client.reader import FetchConfig, Reader
 from client.topics import NewTopic, create_topic
@@ -89,6 +89,12 @@ class OffsetRanges:
             start = max(start, after)
 
 
+class _Progress(msgspec.Struct):
+    ranges: list[tuple[int, int]] = []
+    newest_ms: int = -1
+    """The highest timestamp that was read. A newer record in these ranges has replaced one that the log has lost."""
+
+
 class DeadLetterQueue:
     """The dead letter topic of one group. Its methods raise ClientError."""
 
@@ -104,9 +110,26 @@ class DeadLetterQueue:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
         self.done = {each: OffsetRanges() for each in self.offsets}
         """The offsets that need no replay: they were replayed, or have no letter of this group."""
+        self._newest_ms = dict.fromkeys(self.offsets, -1)
         self._topic_id = _topic_id(client, name)
         self._has_progress_topic = False
         self._load_progress()
+
+    def unfinished(self) -> Iterator[DeadLetter]:
+        """Yields the group's letters that have not been replayed, by partition and offset."""
+        for partition, offsets in self.offsets.items():
+            done = self.done[partition]
+            for gap in list(done.gaps(offsets.start, offsets.stop)):
+                unread = gap.start
+                for record in read_records(self.client, partition, gap):
+                    self._newest_ms[partition] = max(self._newest_ms[partition], record.timestamp)
+                    letter = parse_letter(self.group, partition, record)
+                    # Offsets without a letter count as done, so that the stored ranges stay few.
+                    if (end := record.offset + (letter is None)) > unread:
+                        done.add(unread, end)
+                    unread = record.offset + 1
+                    if letter is not None:
+                        yield letter
 
     def newest(self, count: int) -> list[DeadLetter]:
         """Returns the group's letters among the last `count` records of each partition, newest first."""
@@ -123,15 +146,21 @@ class DeadLetterQueue:
 
     def _load_progress(self) -> None:
         partitions = {self._key(each): each for each in self.offsets}
+        stored: dict[TopicPartition, _Progress] = {}
         for partition, offsets in log_ranges(self.client, PROGRESS_TOPIC).items():
             self._has_progress_topic = True
             for record in read_records(self.client, partition, offsets):
                 if (key := bytes(record.key or b"")) in partitions:
                     try:
-                        ranges = msgspec.json.decode(record.value or b"[]", type=list[tuple[int, int]])
+                        stored[partitions[key]] = msgspec.json.decode(record.value or b"{}", type=_Progress)
                     except msgspec.DecodeError as error:
                         raise ClientError(f"Offset {record.offset} of {partition} is invalid: {error}") from error
-                    self.done[partitions[key]] = OffsetRanges(ranges)
+        for partition, progress in stored.items():
+            limit = offsets_since(self.client, [partition], progress.newest_ms + 1)[0][partition]
+            self.done[partition] = OffsetRanges(
+                [(start, min(end, limit)) for start, end in progress.ranges if start < limit]
+            )
+            self._newest_ms[partition] = progress.newest_ms
 
     def save_progress(self, producer: Producer, partition: TopicPartition) -> None:
         if not self._has_progress_topic:
@@ -144,7 +173,9 @@ class DeadLetterQueue:
             self._has_progress_topic = True
         done = self.done[partition]
         done.add(0, self.offsets[partition].start)  # The ranges of deleted letters merge into one.
-        record = NewRecord(self._key(partition), msgspec.json.encode(done.ranges))
+        record = NewRecord(
+            self._key(partition), msgspec.json.encode(_Progress(done.ranges, self._newest_ms[partition]))
+        )
         for outcome in producer.write(self.client, PROGRESS_TOPIC, [record]):
             if isinstance(outcome, ClientError):
                 raise outcome

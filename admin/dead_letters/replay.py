@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
-from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, log_ranges, parse_letter, read_records
+from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, log_ranges, read_records
 from client.any_group import find_group, positions_of
 from client.client import Client
 from client.errors import ClientError, RefusedError
@@ -65,19 +65,7 @@ class Replay:
 
     def pending(self) -> Iterator[DeadLetter]:
         """Yields the letters in the range of time that have not been replayed."""
-        queue = self._queue
-        for partition, offsets in queue.offsets.items():
-            done = queue.done[partition]
-            for gap in list(done.gaps(offsets.start, offsets.stop)):
-                unread = gap.start
-                for record in read_records(self._client, partition, gap):
-                    letter = parse_letter(queue.group, partition, record)
-                    # Offsets without a letter count as done, so that the stored ranges stay few.
-                    if (end := record.offset + (letter is None)) > unread:
-                        done.add(unread, end)
-                    unread = record.offset + 1
-                    if letter is not None and self._times.has(record.timestamp):
-                        yield letter
+        return (letter for letter in self._queue.unfinished() if self._times.has(letter.record.timestamp))
 
     def run(self) -> Iterator[ReplayResult]:
         """Raises ClientError if a topic cannot be read, or the progress cannot be saved."""

@@ -12,7 +12,7 @@ import confluent_kafka
 import pytest
 
 from admin.dead_letters import replay
-from admin.dead_letters.letters import log_ranges, read_records
+from admin.dead_letters.letters import DeadLetterQueue, log_ranges, read_records
 from client.addresses import parse_addresses
 from client.client import Client
 from client.groups import commit
@@ -117,6 +117,18 @@ def test_ranges_of_time_other_groups_and_repeated_letters(run, client):
     assert [json.loads(line)["origin"] for line in done.out.splitlines()] == ["original", "duplicate"]
     assert [each["offset"] for each in run.rows("group replay ranges")] == [0, 2]
     assert [each.value for each in records_of(client, "ranges")[3:]] == [b"v1", b"v0", b"v2"]
+
+
+def test_progress_past_the_end_of_a_truncated_log_hides_no_new_letter(run, client):
+    queue_with_dead_letters(client, "cut", "cut")
+    reject_all(client, "cut", "cut", JOBS[:1])
+    queue, partition = DeadLetterQueue(client, "cut"), TopicPartition("dlq.cut", 0)
+    (first,) = queue.unfinished()
+    queue.done[partition].add(0, 3)
+    queue.save_progress(Producer(), partition)
+    wait_until(lambda: time.time() * 1000 > first.record.timestamp + 1)
+    reject_all(client, "cut", "cut", JOBS)
+    assert [each["offset"] for each in run.rows("group replay cut")] == [1, 2, 3]
 
 
 def test_a_group_without_a_dead_letter_topic_cannot_be_replayed(run):

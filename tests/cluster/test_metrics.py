@@ -16,6 +16,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.support import java_tools
 from tests.support.cluster import COMBINED, Cluster, ClusterNode, running_cluster
+from tests.support.kafka_commands import Commands
 from tests.support.metrics_page import samples_of, scrape
 from tests.support.ports import free_ports
 from tests.support.views import partitions_at
@@ -101,6 +102,16 @@ def test_all_nodes_together_tell_the_lag_of_every_partition_once(cluster: Cluste
     left = {key: lag for key, lag in expected.items() if key[0] != "lone" or key[1] not in lost}
     wait_until(lambda: lags_at(coordinator) == left, "what the dead node led alone is left out, and nothing else")
     assert sums_at(coordinator) == {(name,): [sum(LAGS)] for name in TOPICS if name != "lone"}
+
+
+def test_the_lag_of_a_queue_leaves_out_records_that_other_leaders_have_deleted(cluster: Cluster) -> None:
+    fall_behind(cluster, "shop")
+    run = Commands(cluster.bootstrap)
+    run.text(f"group seek workers --share --to start -y -t {' -t '.join(TOPICS)}")
+    run.text(f"topic trim {' '.join(TOPICS)} --before {COMMITTED} -y")
+    expected = {(topic, str(partition)): [lag] for topic in TOPICS for partition, lag in enumerate(LAGS)}
+    wait_until(lambda: told(cluster.brokers, "barnabas_share_group_lag", "topic", "partition") == expected)
+    assert run.rows("group describe workers")[0]["lag"] == sum(LAGS) * len(TOPICS)
 
 
 def test_whoever_follows_the_quorum_tells_of_its_requests(cluster: Cluster) -> None:

@@ -285,6 +285,14 @@ DIFFERENCES: tuple[Difference, ...] = (
         "They configure features that Apache Kafka does not have.",
     ),
     Difference(
+        "every API",
+        "a_group|every_key_of_brokers_in_force",
+        r"configs\.barnabas\.share\.",
+        "Groups have additional keys that begin with barnabas.share.",
+        "They set the strict limit, the backoff and the delay of [queues](queues.md).",
+        listed_under="DescribeConfigs",
+    ),
+    Difference(
         "GetTelemetrySubscriptions",
         "",
         r"delta_temporality$",
