@@ -286,7 +286,6 @@ def test_offsets_are_deleted_for_one_topic_that_no_member_reads(page, fill, clie
     consumer = Consumer({"bootstrap.servers": node.bootstrap, "group.id": "billing", "enable.auto.commit": False})
     consumer.subscribe(["kept"])
     wait_until(lambda: consumer.poll(0.1))
-    visit(page, "/groups")
     page.goto("/group?id=billing")
     page.get_by_role("link", name="Delete offsets").click()
     page.get_by_label("kept").check()

@@ -6,13 +6,24 @@ import csv
 import io
 import json
 import re
+import time
+from collections.abc import Iterator
 from html import unescape
 
 import pytest
 from confluent_kafka import Consumer, Producer
 from starlette.types import ASGIApp
 
+from client.errors import ClientError
+from client.produce import write_record
+from client.reader import FetchConfig
+from client.records import delete_records
 from client.topics import NewTopic
+from gateway.console.records import download
+from gateway.console.records.cursor import Cursor, Direction, Span
+from gateway.console.records.searching import Search
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
 from tests.console.conftest import Served
 from tests.console.shop import create
 from tests.support.asgi import ask
@@ -112,6 +123,28 @@ def test_a_reading_can_be_saved(app: ASGIApp) -> None:
     assert rows[0][-3:] == ["key", "value", "headers"]
     assert [row[3:] for row in rows[1:2]] == [[SCRIPT, SCRIPT, f"{SCRIPT}={SCRIPT}"]]
     assert "names no field" in ask(app, "/topics/orders/download?q=x&by=field").text
+
+
+def test_a_download_continues_after_retention_and_fails_beyond_the_log(
+    served: Served, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(download, "FETCH_CONFIG", FetchConfig(partition_bytes=1))  # One batch per fetch.
+    partition = TopicPartition("expiring", 0)
+
+    def pieces(start: int, end: int) -> Iterator[bytes]:
+        cursor = Cursor(Direction.FORWARDS, {0: Span(start, end)})
+        return download.lines(client, "expiring", cursor, Search(), download.as_json, is_committed=False)
+
+    with served.connect() as client:
+        create(client, NewTopic("expiring", 1))
+        for _ in range(5):
+            write_record(client, partition, Record(0, time.time_ns() // 1_000_000, None, b"x"))
+        rest = pieces(0, 5)
+        first = next(rest)
+        delete_records(client, {partition: 3})
+        assert [json.loads(line)["offset"] for line in (first + b"".join(rest)).splitlines()] == [0, 3, 4]
+        with pytest.raises(ClientError, match="truncated"):
+            list(pieces(3, 9))
 
 
 def test_a_record_that_is_not_there_is_told(app: ASGIApp) -> None:

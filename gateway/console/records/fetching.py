@@ -68,7 +68,7 @@ class SingleFetcher:
         self._client = client
         self._topic = topic
         self._max_bytes = max_bytes
-        self._is_committed = is_committed
+        self.is_committed = is_committed
         self._leaders: dict[TopicPartition, int | None] = {}
 
     def fetch(self, number: int, offset: int) -> Fetched:
@@ -80,10 +80,10 @@ class SingleFetcher:
         leader = known.get(partition)
         if leader is None:
             raise RefusedError(ErrorCode.LEADER_NOT_AVAILABLE, None, "read", topic=self._topic)
-        response = fetch_partition(self._client, leader, partition, offset, self._max_bytes, int(self._is_committed))
+        response = fetch_partition(self._client, leader, partition, offset, self._max_bytes, int(self.is_committed))
         if response.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
             check(response.error_code, operation="read", topic=self._topic)
-        end = response.last_stable_offset if self._is_committed else response.high_watermark
+        end = response.last_stable_offset if self.is_committed else response.high_watermark
         if not response.records and not response.error_code and offset < end:
             raise UnreachableError(f"Broker {leader} sends no records of {partition}")  # A quota has this effect.
         self._leaders = known  # After a failure they are looked up again.

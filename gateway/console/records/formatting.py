@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from admin import formats
-from client.schemas.wire import schema_id_in
+from client.schemas.wire import names_schema
 from gateway.console.records.decoding import RecordDecoder
 from protocol.records.record import Record
 
@@ -52,7 +52,7 @@ class RecordFormatter:
             record.key = _formatted(chosen.key, key)
         if chosen.value:
             record.value = _formatted(chosen.value, value, key)
-        elif record.value is value and schema_id_in(value) is not None:
+        elif record.value is value and names_schema(value, record.headers, "value"):
             self.undecoded = record
         if chosen.headers:
             record.headers = [(name, _formatted(chosen.headers, data)) for name, data in record.headers]

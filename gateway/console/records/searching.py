@@ -11,7 +11,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
-from client.schemas.wire import MAGIC
+from client.schemas.wire import HEADERS, MAGIC
 from gateway.console.records.conditions import parse_conditions
 from gateway.console.records.formatting import RecordFormatter
 from gateway.console.records.matchers import Expression, Matcher, text_matcher
@@ -22,6 +22,8 @@ from protocol.records.walk import decode_records
 TEXT_MAX: Final = 1000
 PARTS: Final = ("value", "key", "headers")
 _MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": Expression, "field": parse_conditions}
+_HEADER_SUFFIX: Final = HEADERS["key"].removeprefix("__key").encode()
+"""Both headers that name a schema end in this."""
 _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
 
 
@@ -52,7 +54,7 @@ class Search(NamedTuple):
         if not is_possible and self.formatter is None:
             return False
         records = decode_records(payload, max(batch.records_count, 0))
-        if self.formatter is not None and _may_have_schemas(records):
+        if self.formatter is not None and _may_have_schemas(payload, records):
             return True
         return is_possible and self._has_match(matcher, records)
 
@@ -66,10 +68,10 @@ class Search(NamedTuple):
         return False
 
 
-def _may_have_schemas(records: Sequence[RawRecord]) -> bool:
+def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
     """The magic byte is the smallest, so the smallest key or value has it if any has."""
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
-    return any(each.startswith(MAGIC) for each in smallest)
+    return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload
 
 
 def _of_headers(headers: Iterable[Header]) -> Iterator[bytes | None]:

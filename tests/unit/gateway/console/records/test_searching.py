@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from client.errors import ClientError
+from gateway.console.records.formatting import Formats, RecordFormatter
 from gateway.console.records.matchers import Expression
 from gateway.console.records.searching import search_of
 from protocol.records.batch import iter_batches
@@ -132,6 +133,13 @@ def test_a_search_keeps_to_its_part(by: str, part: str) -> None:
     for word in ("key", "value", "headers"):
         text = f"is={word}" if by == "field" else word
         assert finds(text, record, by) and finds(text, record, by, part) is (word == part)
+
+
+def test_a_value_whose_schema_is_named_in_a_header_is_not_ruled_out_by_its_bytes() -> None:
+    formatter = RecordFormatter(None, Formats())
+    (batch,) = iter_batches(build_batch([Record(0, 0, None, b"\x02", [("__value_schema_id", b"\0\0\0\0\1")])]))
+    assert list(search_of("total=1", "field")._replace(formatter=formatter).among(batch, 0, 1)) == []
+    assert formatter.undecoded is not None
 
 
 def test_long_ids_are_compared_exactly() -> None:
