@@ -83,7 +83,7 @@ def main() -> None:
             visit(page, "/group?id=recommendations")
             _save(page, "group")
         with tab(browser, address, viewport=SCREEN, color_scheme="dark") as page:
-            visit(page, "/topics/orders?q=total%3E150&by=field")
+            visit(page, "/topics/orders?q=total%3E150+%26%26+paid%3Dtrue&by=field&columns=customer.city,total")
             page.locator("#records tbody tr").nth(2).click()
             page.locator(".record").wait_for()
             _save(page, "records")

@@ -12,7 +12,7 @@ from client.client import CONTROLLER, Client
 from client.groups import commit
 from client.offsets import LATEST, leaders, offsets_from
 from client.schemas.registry import PROTOBUF, Definition, Registry
-from client.schemas.serde import Serde
+from client.schemas.serde import Serde, Target
 from client.topics import NewTopic, create_topic
 from protocol.ids import TopicPartition
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -68,8 +68,10 @@ def fill(client: Client, producer: Producer, registry_url: str) -> None:
         shipment = registry.register("shipments-value", Definition(SHIPMENT, PROTOBUF))
         serde = Serde(registry)
         for number in range(PAYMENTS):
-            value = serde.encode({"order": number, "cents": 1000 + number, "method": "card"}, payment)
+            value = serde.encode(
+                b'{"order": %d, "cents": %d, "method": "card"}' % (number, 1000 + number), Target(payment)
+            )
             producer.produce("payments", value, f"order-{number}")
-        producer.produce("shipments", serde.encode({"reason": "too small"}, shipment, "Return"))
+        producer.produce("shipments", serde.encode(b'{"reason": "too small"}', Target(shipment, message="Return")))
     assert producer.flush(60) == 0
     commit(client, "analytics", {TopicPartition("orders", number): 20 for number in range(TOPICS["orders"])})

@@ -123,7 +123,7 @@ def test_a_topic_that_others_have_just_made_is_there(served: Served) -> None:
 def test_emptying_leaves_the_topic(served: Served) -> None:
     create(served, "full", partitions="1")
     send(served.app, "/topics/full/produce", value="x")
-    assert "records (up to 1," in ask(served.app, "/topics/full/empty").text
+    assert "up to 1 record" in ask(served.app, "/topics/full/empty").text
     assert send(served.app, "/topics/full/empty").status == 303
     partition = TopicPartition("full", 0)
     with served.connect() as client:

@@ -9,7 +9,9 @@ from typing import Any
 
 import pytest
 
+from client.acls import Entry, Pattern, create_acls
 from client.addresses import parse_addresses
+from client.groups import commit
 from client.produce import write_record
 from client.schemas.access import Access, basic
 from client.schemas.wire import framed
@@ -19,6 +21,7 @@ from client.users import NewPassword, alter_passwords
 from gateway.console.serving import console_of
 from gateway.http import logins
 from gateway.http.sessions import ATTEMPTS_MAX
+from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
 from protocol.sasl.scram import MECHANISMS
@@ -72,6 +75,18 @@ def test_a_login_leads_to_no_other_host(served: Served, to: str) -> None:
     location = answer.headers["location"]
     assert location[0] == "/" and location[1] not in "/\\\t"
     assert "HttpOnly" in answer.headers["set-cookie"] and "SameSite=lax" in answer.headers["set-cookie"]
+
+
+def test_a_consumer_has_its_group_explained_without_an_acl_for_the_offsets_topic(served: Served) -> None:
+    with served.connect() as client:
+        shop.create(client, NewTopic("own", 1))
+        commit(client, "own", {TopicPartition("own", 0): 0})
+        entry = Entry(f"User:{PLAIN_USER}", "*", Operation.READ, Permission.ALLOW)
+        for kind in (ResourceType.TOPIC, ResourceType.GROUP):
+            create_acls(client, Pattern(kind, "own", PatternType.LITERAL), [entry])
+    session = {"cookie": cookie_in(send(served.with_logins, "/login", user=PLAIN_USER, password=PLAIN_PASSWORD))}
+    wait_until(lambda: ask(served.with_logins, "/group?id=own", headers=session).status == 200)
+    assert "own is Empty" in ask(served.with_logins, "/group/explanation?id=own", headers=session).text
 
 
 def test_a_session_ends_with_its_password(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -43,10 +43,7 @@ function addRows(body, rows, isLive) {
   // The note below the oldest record stays, because it is about the records before that one.
   const excess = isLive && $$(":scope > tr:not(.gap, .opened)", body)[LIVE_ROWS_MAX];
   while (excess?.isConnected) body.lastElementChild.remove();
-  fitTimes();
 }
-
-const fitTimes = () => $("#records").classList.toggle("today", !$("#records .when time:not(.today)"));
 
 // Returns the link to the next page. The button Stop stays the same element, so that no click on it is lost.
 function renewMore(newer) {
@@ -96,8 +93,4 @@ document.addEventListener("click", (event) => {
   }
 });
 
-if ($("#records")) {
-  fitTimes();
-  addEventListener("zonechange", fitTimes);
-  if ($("#more [data-way]")?.dataset.way) more($("#more [data-way]"));
-}
+if ($("#more [data-way]")?.dataset.way) more($("#more [data-way]"));

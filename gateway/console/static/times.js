@@ -24,7 +24,6 @@ function showTimes(within) {
     if (!date) continue;
     time.title = time.dateTime;
     time.textContent = (date === today ? "" : `${date} `) + clock + (time.closest("#records, .record") ? `.${milliseconds}` : "");
-    time.classList.toggle("today", date === today);
   }
   for (const each of within.querySelectorAll("[data-zone-name]")) each.textContent = zoneName();
 }
@@ -76,7 +75,6 @@ function switchZone() {
   else localStorage.removeItem(UTC_KEY);
   zones.forEach(showTypedTime);
   showTimes(document);
-  dispatchEvent(new Event("zonechange"));
 }
 
 document.querySelectorAll("[data-zone]").forEach(showTypedTime);
