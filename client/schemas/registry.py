@@ -82,6 +82,11 @@ class _SubjectVersion(msgspec.Struct):
 
 class _ContextId(msgspec.Struct):
     context: str
+    id: int
+
+    @property
+    def prefix(self) -> str:
+        return "" if self.context == "." else f":{self.context}:"
 
 
 class _Config(msgspec.Struct, rename="camel"):
@@ -129,11 +134,13 @@ class Registry:
         """Returns the parsed schema of an id if that takes no request."""
         return self._schemas.get(_cache_key(schema_id, subject))
 
+    def _ids_of(self, guid: str) -> list[_ContextId]:
+        return self._ask(list[_ContextId], "GET", f"/schemas/guids/{_part(guid)}/ids")
+
     def _context_of(self, schema_id: SchemaId, subject: str | None) -> str:
         """Returns the prefix of the context in which a schema's references count."""
         if isinstance(schema_id, str):
-            contexts = self._ask(list[_ContextId], "GET", f"/schemas/guids/{_part(schema_id)}/ids")
-            return "" if not contexts or contexts[0].context == "." else f":{contexts[0].context}:"
+            return next((each.prefix for each in self._ids_of(schema_id)), "")
         if subject is None or context_prefix(subject):
             return context_prefix(subject or "")
         try:
@@ -151,9 +158,11 @@ class Registry:
         A schema that `is_new` must not have the faults that older registries accepted."""
         return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 
-    def places(self, schema_id: int) -> list[tuple[str, int]]:
-        """Returns the subjects and versions that have an id."""
-        places = self._ask(list[_SubjectVersion], "GET", f"/schemas/ids/{schema_id}/versions")
+    def places(self, schema_id: SchemaId, subject: str = "") -> list[tuple[str, int]]:
+        """Returns the subjects and versions that have a GUID, or an id in the context of `subject`."""
+        if isinstance(schema_id, str):
+            return sorted(place for each in self._ids_of(schema_id) for place in self.places(each.id, each.prefix))
+        places = self._ask(list[_SubjectVersion], "GET", f"/schemas/ids/{schema_id}/versions", subject=subject)
         return sorted((each.subject, each.version) for each in places)
 
     def cluster_id(self) -> str | None:

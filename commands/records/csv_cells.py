@@ -45,6 +45,7 @@ _YEAR_LAST: Final = re.compile(r"(\d\d?)([-/.])(\d\d?)\2(\d{4})(?:,?[T ]+(.+))?"
 _CLOCK: Final = re.compile(
     r"(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?[ \u202f]?([AP]M)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?", re.ASCII | re.I
 )
+_RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
 """The years 1980 to 2199. A number in another unit than the schema's lies outside them."""
 
@@ -154,6 +155,8 @@ class CellParser:
             moment, fraction = datetime.fromtimestamp(seconds, UTC), str(rest).zfill(type_.scale)
             moment = moment if kind is Kind.TIMESTAMP else moment.replace(tzinfo=None)
             return _with_fraction(moment.isoformat(), 19, fraction)
+        if kind is Kind.TIMESTAMP and type_.scale is None and _RFC_3339.fullmatch(text):
+            return text  # JSON Schema stores the text itself.
         day, rest_of_text = self._day(text)
         clock, fraction = _clock(rest_of_text or "00:00")
         if kind is Kind.DATE:

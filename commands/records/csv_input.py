@@ -49,12 +49,14 @@ class CsvReader:
             zone=options.time_zone,
         )
         key_name = options.key_column or (KEY if KEY in table.names else None)
-        if key_name is not None and table.names and key_name not in table.names:
-            raise ClientError(f"The header has no column {key_name!r}{did_you_mean(key_name, table.names)}")
+        for name in (key_name, *(options.ignore_column or ())) if table.names else ():
+            if name is not None and name not in table.names:
+                raise ClientError(f"The header has no column {name!r}{did_you_mean(name, table.names)}")
         self._key = (
             _Column(table.names.index(key_name), key_name, (), key or _TEXT) if key_name in table.names else None
         )
-        self._columns = list(_value_columns(table.names, key_name, value))
+        names = ["" if name in (options.ignore_column or ()) else name for name in table.names]
+        self._columns = list(_value_columns(names, key_name, value))
         self._unnoted = list(self._columns) if value is None else []
 
     def __iter__(self) -> Iterator[ProducerRecord]:
@@ -131,7 +133,10 @@ def _value_columns(names: list[str], key_name: str | None, value: FieldType | No
             assert value is not None
             if value.kind is not Kind.RECORD:
                 raise ClientError(f"The schema is not a record, so the header must name the value's column {VALUE}")
-            raise ClientError(f"The schema has no field for column {name!r}{did_you_mean(name, list(value.members))}")
+            raise ClientError(
+                f"The schema has no field for column {name!r}{did_you_mean(name, list(value.members))}\n"
+                "--ignore-column leaves out a column, and --skip-lines a title above the header."
+            )
         if found is not None:
             path = found[0]
             for other, other_name in taken.items() if value is not None else ():

@@ -20,7 +20,7 @@ from commands.clusters.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of
-from schemas.field_types import FieldType
+from schemas.field_types import FieldType, Kind
 
 
 class PartEncoder(NamedTuple):
@@ -43,7 +43,8 @@ class PartEncoder(NamedTuple):
         try:
             return self.serde.encode_part(data, self.target, self.part, headers)
         except SerializationError as error:
-            if self.part == "key":  # Users write a string key without its quotes.
+            # Users write a string key without its quotes. In a union, an object is meant for another branch.
+            if self.part == "key" and not (data.startswith(b"{") and self.value_type().kind is Kind.UNION):
                 with suppress(SerializationError, UnicodeError):
                     return self.serde.encode_part(json.dumps(data.decode()).encode(), self.target, self.part, headers)
             elif isinstance(error, InvalidJsonError):

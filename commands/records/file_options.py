@@ -10,7 +10,15 @@ from typing import Final
 from commands.clusters.arguments import usage_error
 from commands.records.options import CSV, JSON_VALUES
 
-_ONLY_FOR_CSV: Final = ("delimiter", "columns", "skip_lines", "decimal_mark", "date_order", "time_zone")
+_ONLY_FOR_CSV: Final = (
+    "delimiter",
+    "columns",
+    "ignore_column",
+    "skip_lines",
+    "decimal_mark",
+    "date_order",
+    "time_zone",
+)
 
 
 def add_input(parser: argparse.ArgumentParser) -> None:
@@ -21,6 +29,7 @@ def add_input(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="comma, semicolon, tab and | are found")
     group.add_argument("--columns", type=_names, metavar="NAME,...", help="the columns of a file without a header row")
+    group.add_argument("--ignore-column", action="append", metavar="NAME", help="leave it out of values (repeatable)")
     group.add_argument("--skip-lines", type=_count, metavar="N", help="skip this many lines, such as a title")
     group.add_argument("--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if numbers leave it open")
     group.add_argument("--date-order", choices=("dmy", "mdy"), help="for dates such as 01/02/2026")

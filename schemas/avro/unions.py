@@ -94,22 +94,31 @@ class Union:
             return True
 
     def _choose(self, out: Output, value: Any, depth: int, errors: list[Any]) -> _Fits:
-        named = self._named(value)
-        if not named:
+        if not self._named(value):
             return self._bare(out, value, depth, errors)
-        [inner] = value.values()
-        fits = self._attempt(out, named, inner, depth, errors, is_named=True)
-        if fits and self._prefers_names:
-            return fits
-        bare = self._bare(out, value, depth, errors)
+        if self._prefers_names:
+            return self._attempt_named(out, value, depth, errors) or self._bare(out, value, depth, errors)
         # Plain JSON has a name only where it is needed. So elsewhere, such an object is a map or a record.
-        is_needed = bare and any(self.needs_name(out, index, inner, depth) for index in fits)
-        return fits if is_needed or not bare else bare
+        try:
+            bare = self._bare(out, value, depth, errors)
+            if bare and not self._has_needed_name(out, value, depth):
+                return bare
+        except AmbiguousBranchError:
+            if not self._has_needed_name(out, value, depth):
+                raise
+        return self._attempt_named(out, value, depth, errors)
 
     def _has_needed_name(self, out: Output, value: dict[str, Any], depth: int) -> bool:
         [inner] = value.values()
-        fits = self._attempt(out, self._named(value), inner, depth, [])
+        try:
+            fits = self._attempt_named(out, value, depth, []) if self.has_rivals else {}
+        except AmbiguousBranchError:
+            return False
         return any(self.needs_name(out, index, inner, depth) for index in fits)
+
+    def _attempt_named(self, out: Output, value: dict[str, Any], depth: int, errors: list[Any]) -> _Fits:
+        [inner] = value.values()
+        return self._attempt(out, self._named(value), inner, depth, errors, is_named=True)
 
     def _named(self, value: Any) -> list[int]:
         return self._by_name.get(next(iter(value)), []) if isinstance(value, dict) and len(value) == 1 else []

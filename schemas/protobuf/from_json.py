@@ -169,8 +169,12 @@ def find_field(descriptor: Any, name: Any) -> Any:
         with suppress(KeyError):
             extension = descriptor.file.pool.FindExtensionByName(name[1:-1])
             return extension if extension.containing_type is descriptor else None
-    field = descriptor.fields_by_name.get(name)
-    return field or next((each for each in descriptor.fields if each.json_name == name), None)
+    if field := descriptor.fields_by_name.get(name):
+        return field
+    field = descriptor.fields_by_camelcase_name.get(name)
+    if field and field.json_name == name:
+        return field
+    return next((each for each in descriptor.fields if each.json_name == name), None)
 
 
 def _takes_null(field: Any) -> bool:

@@ -23,6 +23,11 @@ class Json(bytes):
         return self.decoded.schema_type
 
 
+def for_copy(data: bytes | None) -> bytes | None:
+    """Returns a key or a value as `produce` needs it: decoded Protobuf also names its message."""
+    return data.decoded.json_with_message if isinstance(data, Json) else data
+
+
 class RecordDecoder:
     def __init__(self, serde: Serde, topic: str) -> None:
         self._serde = serde

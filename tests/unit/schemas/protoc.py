@@ -5,23 +5,26 @@ from importlib.resources import files
 from pathlib import Path
 
 from google.protobuf import descriptor_pb2
-from grpc_tools import protoc
 
 from schemas import parse
 
-INCLUDE = str(files("grpc_tools") / "_proto")
+
+def _all_folders(folders):
+    return (*folders, files("grpc_tools") / "_proto")
 
 
 def compiled(path, folders, output):
     """Returns protoc's descriptors of a file and its imports, or None if it refuses the file."""
-    words = [f"-I{each}" for each in (*folders, INCLUDE)]
+    from grpc_tools import protoc
+
+    words = [f"-I{each}" for each in _all_folders(folders)]
     if protoc.main(["protoc", *words, "--include_imports", f"-o{output}", path]):
         return None
     return descriptor_pb2.FileDescriptorSet.FromString(Path(output).read_bytes()).file
 
 
 def parsed(path, folders):
-    text = next(file for each in (*folders, INCLUDE) if (file := Path(each, path)).exists()).read_text()
+    text = next(file for each in _all_folders(folders) if (file := Path(each, path)).exists()).read_text()
     imports = parse("PROTOBUF", text, stored=True).imports
     return parse("PROTOBUF", text, {each: parsed(each, folders) for each in imports})
 

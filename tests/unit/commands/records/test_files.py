@@ -95,6 +95,7 @@ def test_each_layout_of_csv_gives_the_result_of_the_clean_file(layout):
         (CLEAN.replace("true", "TRUE").replace("false", "no").replace("\n1,", "\n1.0,"), ""),
         (CLEAN.replace("id,name", " ID ,Name"), ""),
         (CLEAN.encode("cp1252"), "--charset windows-1252"),
+        (re.sub(r"(paid|true|false)\n", r"\1,note\n", CLEAN), "--ignore-column note"),
         ("Sales of 2026\n\n" + CLEAN, "--skip-lines 1"),
         (CLEAN.partition("\n")[2], "--columns id,name,price,day,paid"),
     ],
