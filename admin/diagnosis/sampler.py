@@ -28,6 +28,8 @@ METADATA_EVERY_SAMPLES: Final = 5
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
 """The same limit for brokers that accept only one group per request."""
+_READS_TOPICS: Final = ("", "consumer", "share", "streams")
+"""Protocol types. A group that only commits offsets has none."""
 
 
 class ClusterSampler:
@@ -40,6 +42,7 @@ class ClusterSampler:
         """The coordinator and the state of each group."""
         self._positions: dict[str, dict[TopicPartition, int]] = {}
         self._types: dict[str, str] = {}
+        self._non_consumers: set[str] = set()
         self._turn = 0
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics of the last metadata."""
@@ -61,7 +64,7 @@ class ClusterSampler:
         if silent:
             self._looks = 0
         states = {group: state for group, (_, state) in self._groups.items()}
-        return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types)
+        return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types, self._non_consumers)
 
     def _refresh(self) -> None:
         response = self._client.retry(lambda: ask_metadata(self._client))
@@ -74,7 +77,7 @@ class ClusterSampler:
                     leaders[each.leader][TopicPartition(topic.name, each.number)] = LATEST
         self._leaders = dict(leaders)
         groups: dict[str, tuple[int, str]] = {}
-        self._types = {}
+        self._types, self._non_consumers = {}, set()
         for broker in self.snapshot.brokers:
             try:
                 told = self._client.ask(ListGroupsRequest(), ListGroupsResponse, broker.id)
@@ -82,6 +85,7 @@ class ClusterSampler:
                 continue  # It is reported as unresponsive if it leads a partition.
             groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
             self._types |= {each.group_id: each.group_type for each in told.groups}
+            self._non_consumers |= {each.group_id for each in told.groups if each.protocol_type not in _READS_TOPICS}
         self._groups = groups
         self._positions = {group: each for group, each in self._positions.items() if group in groups}
 

@@ -38,13 +38,13 @@ def all_records(request: Request) -> Response:
     rest = pieces()
     first = next(rest, b"")  # An error surfaces now, while it can still be shown as a page.
     return StreamingResponse(
-        _stream(download.csv_heading(columns) + first if is_csv else first, rest),
+        _stream(download.csv_heading(columns) + first if is_csv else first, rest, is_csv=is_csv),
         media_type="text/csv" if is_csv else "application/jsonl",
         headers=_saved_as(f"{request.path_params['topic']}.{'csv' if is_csv else 'jsonl'}"),
     )
 
 
-async def _stream(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIterator[bytes]:
+async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: bool) -> AsyncIterator[bytes]:
     """Stops reading as soon as the browser disconnects, even while a search finds nothing."""
     piece: bytes | None = first
     try:
@@ -52,6 +52,10 @@ async def _stream(first: bytes, rest: Generator[bytes, None, None]) -> AsyncIter
             if piece:
                 yield piece
             piece = await run_in_threadpool(next, rest, None)
+    except ClientError as error:
+        # The exception breaks the connection, but a proxy that speaks HTTP/1.0 hides that from the browser.
+        yield download.failure_line(error, is_csv=is_csv)
+        raise
     finally:
         rest.close()
 

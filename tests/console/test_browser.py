@@ -229,6 +229,8 @@ def test_lag_and_its_chart_move_by_themselves(page: Page, served: Served) -> Non
 
 def test_a_group_without_consumers_has_a_page(page: Page) -> None:
     assert "is not a consumer group" in visit(page, "/group?id=schema-registry")
+    visit(page, "/groups?q=schema-registry")
+    expect(page.locator("#list td").nth(2)).to_have_text("0")
 
 
 def test_the_keyboard_is_enough(page: Page) -> None:

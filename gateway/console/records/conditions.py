@@ -61,7 +61,7 @@ class Condition:
             self._number = int(wanted) if wanted.isdecimal() else Decimal(wanted)
         if self._order is not None and self._number is None:
             raise ClientError(f"{wanted!r} is not a number, and {sign} compares numbers")
-        self._takes_strings = self._order is not None or NUMBER.fullmatch(wanted) is not None
+        self._takes_strings = self._number is not None and bool(self._order or NUMBER.fullmatch(wanted))
         self._json = None if is_quoted else _canonical(wanted)
         self._decode, self._pick, self._rest = _field_decoder(path)
         is_literal = sign in ("=", "==") and self._number is None
@@ -72,6 +72,8 @@ class Condition:
         return all(each in payload for each in self._needed)
 
     def matches(self, data: bytes) -> bool:
+        if not data or data[0] not in b"{[ \t\r\n":
+            return False  # An exception for every plain key would double the time of a search.
         try:
             found = self._pick(self._decode(data))
             return any(map(self._accepts, values_at(found, self._rest))) if self._rest else self._accepts(found)
@@ -79,12 +81,13 @@ class Condition:
             return False
 
     def _accepts(self, found: Any) -> bool:
-        if type(found) is str and self._number is not None and self._takes_strings and NUMBER.fullmatch(found):
-            found = Decimal(found)
-        is_number = type(found) in (int, Decimal)
+        kind = type(found)
+        if kind is str and self._takes_strings and NUMBER.fullmatch(found):
+            found, kind = Decimal(found), Decimal
+        is_number = kind is Decimal or kind is int
         if self._order is not None:
             return is_number and self._order(found, self._number)
-        if is_number or type(found) is str:
+        if is_number or kind is str:
             return bool(found == (self._number if is_number else self._wanted)) != self._is_negated
         return (_CANONICAL.encode(found) == self._json) != self._is_negated
 
