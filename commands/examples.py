@@ -48,6 +48,7 @@ schema show invoices-value
 schema level invoices-value --set FULL
 produce invoices '{"total": 12}' --encode
 consume invoices -e --decode
+consume invoices -e -f csv
 schema delete invoices-value
 config get topic orders
 config set topic orders retention.ms=86400000

@@ -78,6 +78,8 @@ class FieldType:
         for step in path:
             if found is None or found.kind is Kind.ANY:
                 break
-            is_element = found.kind is (Kind.ARRAY if isinstance(step, int) else Kind.MAP)
-            found = found.members.get(ELEMENT) if is_element else found.members.get(step) if step else None  # type: ignore[call-overload]
+            if found.kind is (Kind.ARRAY if isinstance(step, int) else Kind.MAP):
+                found = found.members[ELEMENT]
+            else:
+                found = found.members.get(step) if isinstance(step, str) and found.kind is not Kind.ARRAY else None
         return found

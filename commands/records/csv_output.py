@@ -1,14 +1,16 @@
 """Prints records as CSV, with a column for each field of their JSON values. `csv_input.py` reads it back.
 
-The header follows from the first records, so that output can stream. A later record that needs another column is an
-error, because its data would be lost.
+The header must come first. So a read that ends collects its rows in a temporary file. An endless read takes the header
+from its first records, and a later record that needs another column is an error, because its data would be lost.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
-from typing import Final
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import BinaryIO, Final
 
 import msgspec
 
@@ -21,6 +23,8 @@ from client.escaping import escape_lines
 
 KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"
+COLUMNS_MAX: Final = 16_384
+"""As many as a spreadsheet has."""
 _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -48,12 +52,13 @@ RECORD_COLUMNS: Final[dict[str, Callable[[ConsumerRecord], str]]] = {
 
 
 class CsvPrinter:
-    def __init__(self, columns: Sequence[str], delimiter: str, *, is_safe: bool) -> None:
-        """With `is_safe`, control characters are escaped for a terminal."""
-        self._columns = list(columns)
+    def __init__(self, columns: Sequence[str], delimiter: str, *, is_safe: bool, is_deferred: bool = False) -> None:
+        """With `is_safe`, control characters are escaped for a terminal. With `is_deferred`, rows wait for `finish`."""
+        self._columns = dict.fromkeys(columns)
         self._are_chosen = bool(columns)
         self._delimiter = delimiter
         self._is_safe = is_safe
+        self._deferred = tempfile.TemporaryFile() if is_deferred and not columns else None  # noqa: SIM115
         # The reader takes any of these for a delimiter, and may skip a leading space.
         self._needs_quotes = re.compile(f'[",;\t|\r\n{re.escape(delimiter)}]|^ ').search
 
@@ -64,37 +69,69 @@ class CsvPrinter:
 
     def __call__(self, records: Records) -> bytes:
         """Raises ClientError."""
-        rows = [(record, _fields_of(record.value)) for record in records]
-        lines = []
-        if not self._columns and rows:
-            needed = dict.fromkeys(name for row in rows for name in _needed_columns(*row))
-            self._columns = sorted(needed, key=lambda name: name != KEY) or [VALUE]
-            lines.append(self._line(self._columns))
-        known = set(self._columns)
-        for record, fields in rows:
+        has_header = bool(self._columns) and self._deferred is None
+        rows = []
+        for record in records:
             try:
-                if not self._are_chosen and (new := [n for n in _needed_columns(record, fields) if n not in known]):
-                    names = ",".join([*self._columns, *new])
-                    raise ClientError(f"needs a column that the header lacks: give `--columns {names}`")
-                lines.append(self._line([self._cell(name, record, fields) for name in self._columns]))
+                rows.append(self._row(record, has_header=has_header))
             except ClientError as error:
                 where = f"offset {record.offset} of {records.partition}"
                 raise ClientError(escape_lines(f"The record at {where} {error}")) from None
-        text = "".join(lines)
+        if self._deferred is None:
+            return (b"" if has_header or not rows else self._header()) + self._lines(rows)
+        try:
+            self._deferred.write(msgspec.json.encode(rows) + b"\n")
+            self._deferred.flush()
+        except OSError as error:
+            raise ClientError(f"The rows do not fit in a temporary file ({error.strerror}): give --columns") from None
+        return b""
+
+    def finish(self, output: BinaryIO) -> None:
+        """Writes the rows that were deferred."""
+        if self._deferred is None:
+            return
+        with self._deferred as file:
+            if file.tell():
+                file.seek(0)
+                output.write(self._header())
+                output.writelines(self._lines(msgspec.json.decode(line)) for line in file)
+                output.flush()
+
+    def _row(self, record: ConsumerRecord, *, has_header: bool) -> dict[str, str]:
+        fields = _fields_of(record.value)
+        names = self._columns if self._are_chosen else _needed_columns(record, fields)
+        if new := [name for name in names if name not in self._columns]:
+            if has_header:
+                raise ClientError(
+                    f"needs a column that the header lacks: give `--columns {','.join([*self._columns, *new])}`"
+                )
+            if len(self._columns) + len(new) > COLUMNS_MAX:
+                raise ClientError(f"makes more than {COLUMNS_MAX:,} columns: choose some with --columns")
+            self._columns |= dict.fromkeys(new)
+        return {name: self._cell(name, record, fields) for name in names}
+
+    def _header(self) -> bytes:
+        self._columns = dict.fromkeys(sorted(self._columns, key=lambda name: name != KEY) or [VALUE])
+        return self._lines([{name: name for name in self._columns}])
+
+    def _lines(self, rows: Sequence[dict[str, str]]) -> bytes:
+        text = "".join(self._line(row.get(name, "") for name in self._columns) for row in rows)
         return (escape_lines(text) if self._is_safe else text).encode()
 
     def _cell(self, name: str, record: ConsumerRecord, fields: dict[str, msgspec.Raw] | None) -> str:
         if name in RECORD_COLUMNS:
-            return "" if name == VALUE and fields and not self._are_chosen else RECORD_COLUMNS[name](record)
+            return RECORD_COLUMNS[name](record)
         while fields and name not in fields and "." in name:
             outer, _, name = name.partition(".")
             fields = _fields_of(bytes(fields.get(outer, b"")))
         text = bytes((fields or {}).get(name, b"null"))
         if text.startswith(b'"'):
-            return str(msgspec.json.decode(text))
+            with suppress(msgspec.DecodeError):  # Half of a surrogate pair stays an escape.
+                return str(msgspec.json.decode(text))
+            return text.decode()
         return "" if text == b"null" else msgspec.json.format(text, indent=-1).decode()
 
-    def _line(self, cells: Sequence[str]) -> str:
+    def _line(self, cells: Iterable[str]) -> str:
         quoted = ('"' + cell.replace('"', '""') + '"' if self._needs_quotes(cell) else cell for cell in cells)
         return (self._delimiter.join(quoted) or '""') + "\n"
 

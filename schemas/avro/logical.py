@@ -180,7 +180,8 @@ class _DecimalParser:
         self._size = type_.size
         self._precision, self._scale = type_.properties["precision"], type_.properties.get("scale", 0)
         self._is_short = _is_short(type_)
-        self._end, self._factor = (10**self._precision, 10**self._scale) if self._is_short else (0, 0)
+        self._end: int = 10**self._precision if self._is_short else 0
+        self._factor: int = 10**self._scale if self._is_short else 0
 
     def parse(self, value: Any) -> Any:
         if isinstance(value, str) and self._avro_json:

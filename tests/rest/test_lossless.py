@@ -3,6 +3,7 @@
 import json
 import re
 import struct
+import time
 from html import unescape
 
 import msgspec
@@ -44,7 +45,9 @@ def client(proxy):
 
 
 def write(client, topic, value, key=None, headers=(), partition=0):
-    write_record(client, TopicPartition(topic, partition), Record(0, 0, key, value, list(headers)))
+    write_record(
+        client, TopicPartition(topic, partition), Record(0, time.time_ns() // 1_000_000, key, value, list(headers))
+    )
 
 
 def stored(client, topic, offset, partition=0):
@@ -128,7 +131,10 @@ def test_ids_and_references_count_in_the_context_of_the_subject(proxy, console, 
 
 
 def schema_link(console, topic):
-    return unescape(re.search(r'href="(/schema\?id=[^"]*)"', ask(console, f"/topics/{topic}/records/0/0").text)[1])
+    page = ask(console, f"/topics/{topic}/records/0/0").text
+    links = re.findall(r'href="(/schema\?id=[^"]*)"', page)
+    assert links, page
+    return unescape(links[0])
 
 
 def test_a_schema_in_a_header_is_read_and_stays_there(proxy, console, client, unique):

@@ -71,9 +71,9 @@ def test_null_stays_null():
 
 
 def test_records_of_internal_topics():
-    name, key = default_for("__consumer_offsets"), encode_key(OffsetCommitKey(group="g", topic="t", partition=2))
+    name, key = default_for("__consumer_offsets") or "", encode_key(OffsetCommitKey(group="g", topic="t", partition=2))
     assert decode(name, key) == {"type": "OffsetCommit", "group": "g", "topic": "t", "partition": 2}
     assert decode(name, encode_value(OffsetCommitValue(offset=41), 3), key=key)["offset"] == 41
-    name, key = default_for("__transaction_state"), encode_key(TransactionLogKey(transactional_id="pay"))
+    name, key = default_for("__transaction_state") or "", encode_key(TransactionLogKey(transactional_id="pay"))
     value = decode(name, encode_value(TransactionLogValue(transaction_status=4), 0), key=key)
     assert value["transactionStatus"] == "CompleteCommit"

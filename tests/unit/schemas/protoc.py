@@ -35,7 +35,7 @@ def descriptor_of(schema):
 
 def facts(file):
     """Returns all that determines bytes and JSON, without the order of declarations."""
-    found = {"package": file.package, "is_proto3": file.syntax == "proto3"}
+    found: dict[object, object] = {"package": file.package, "is_proto3": file.syntax == "proto3"}
     found["order"] = [each.name for each in file.message_type if not _is_group(each, file)]
     for service in file.service:
         for rpc in service.method:

@@ -159,7 +159,7 @@ def test_each_field_path_has_its_exact_type():
     root = avro(record(id="long", at=["null", INSTANT], items=items, event=EVENTS, next=["null", "R"])).value_type()
     assert root.at(["next", "next", "items", 0, "price"]) == FieldType(Kind.DECIMAL, precision=9, scale=2)
     assert root.at(["at"]) == FieldType(Kind.TIMESTAMP, is_nullable=True, scale=6)
-    assert [root.at(path).kind for path in (["id"], ["event", "Closed", "id"])] == [Kind.INT64, Kind.INT32]
+    assert [root.at(["id"]), root.at(["event", "Closed", "id"])] == [FieldType(Kind.INT64), FieldType(Kind.INT32)]
     assert root.at(["id", "x"]) is root.at(["items", "x"]) is None
     root = proto("message A {} message B { map<string, fixed64> m = 1; google.protobuf.Timestamp t = 2; }").value_type(
         "B"

@@ -1,8 +1,10 @@
 """CSV and JSON files in the forms in which people, Windows and spreadsheets save them."""
 
 import gzip
+import io
 import json
 import re
+from typing import Any
 
 import pytest
 
@@ -46,7 +48,8 @@ class Encoder:
 def read(data, *words, schema=None):
     options = PRODUCE.parse_args(["t", *words])
     data = data.encode() if isinstance(data, str) else data
-    return list(_read_records(options, Input(data), schema and Encoder(schema)))
+    arguments: list[Any] = [Input(data), schema and Encoder(schema)]
+    return list(_read_records(options, *arguments))
 
 
 def values(data, *words, schema=None):
@@ -269,3 +272,10 @@ def test_csv_output_keeps_digits_and_hides_no_field():
         print_records(batch((None, b'{"new": 1}')))
     chosen = CsvPrinter(["kafka_offset", "o.p"], ";", is_safe=False)
     assert (chosen.heading, chosen(batch((b"\xff", b'{"o": {"p": 2}, "n": 1}')))) == ("kafka_offset;o.p", b"0;2\n")
+
+
+def test_csv_output_of_a_read_that_ends_has_the_columns_of_all_records():
+    print_records, output = CsvPrinter((), ",", is_safe=False, is_deferred=True), io.BytesIO()
+    assert print_records(batch((None, b'{"a": 1}'))) + print_records(batch((b"k", b'{"b": "x\\ny"}'))) == b""
+    print_records.finish(output)
+    assert output.getvalue() == b'kafka_key,a,b\n,1,\nk,,"x\ny"\n'
