@@ -22,5 +22,15 @@ _KEYS = frozenset(
 
 def java_options(environ: Mapping[str, str]) -> dict[str, str]:
     """Returns the keys that KAFKA_OPTS sets. As in Kafka's scripts, quotes have no meaning in it."""
+    return {key: value for key, value in _system_properties(environ).items() if key in _KEYS}
+
+
+def client_java_options(environ: Mapping[str, str]) -> dict[str, str]:
+    """Returns the same for a client, which also takes Java's default key store and trust store."""
+    stores = {key: value for key, value in _system_properties(environ).items() if key.startswith("javax.net.ssl.")}
+    return java_options(environ) | stores
+
+
+def _system_properties(environ: Mapping[str, str]) -> dict[str, str]:
     options = (each.removeprefix("-D").partition("=") for each in environ.get(VARIABLE, "").split())
-    return {key: value for key, _, value in options if key in _KEYS}
+    return {key: value for key, _, value in options}

@@ -33,6 +33,8 @@ class Certificate(NamedTuple):
     """The subject alternative names, such as host names, each with its tag."""
     is_authority: bool
     """Whether it is a CA certificate."""
+    key_algorithm: bytes = b""
+    """The object identifier of its key's algorithm, in DER."""
 
     @property
     def expires(self) -> datetime:
@@ -54,7 +56,7 @@ def read_certificate(certificate: bytes) -> Certificate:
     fields = children(content_of(content_of(certificate)))
     if fields and fields[0][0] == _VERSION:
         del fields[0]
-    _serial, _algorithm, (_, issuer), (_, validity), (_, subject), *rest = fields
+    _serial, _algorithm, (_, issuer), (_, validity), (_, subject), (_, key), *rest = fields
     names: frozenset[tuple[int, bytes]] = frozenset()
     is_authority = False
     for tag, content in rest:
@@ -66,7 +68,7 @@ def read_certificate(certificate: bytes) -> Certificate:
                 elif kind == _BASIC_CONSTRAINTS:
                     is_authority = (_BOOLEAN, b"\xff") in children(content_of(value))
     start, end = children(validity)
-    return Certificate(issuer, subject, start, end, names, is_authority)
+    return Certificate(issuer, subject, start, end, names, is_authority, content_of(content_of(key)))
 
 
 def read_pem(certificate: str) -> Certificate:

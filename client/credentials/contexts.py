@@ -10,14 +10,26 @@ import os
 import re
 import ssl
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
 from tempfile import TemporaryFile
 from typing import IO, Final
 
+from client.credentials.certificates import read_pem
 from client.credentials.client_ca_list import set_client_ca_list
 from client.credentials.errors import CredentialsError
 from client.credentials.host_names import ClientContext
-from client.credentials.stores import KEYSTORE, TRUSTSTORE, KeyEntry, Properties, Stores
+from client.credentials.key_selection import CERTIFICATE_REQUEST, parse_request, select_key
+from client.credentials.stores import (
+    KEYSTORE,
+    TRUSTSTORE,
+    KeyEntry,
+    Properties,
+    ReadFile,
+    Stores,
+    read_stores,
+    system_store,
+)
 
 IDENTIFICATION: Final = "ssl.endpoint.identification.algorithm"
 CLIENT_AUTH: Final = "ssl.client.auth"
@@ -28,6 +40,7 @@ _VERSIONS: Final = {
     "TLSv1.2": ssl.TLSVersion.TLSv1_2,
     "TLSv1.3": ssl.TLSVersion.TLSv1_3,
 }
+_HANDSHAKE: Final = 22
 _IN_MEMORY: Final = "/dev/shm"
 _CLIENT_AUTH: Final = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
 _SUITE: Final = re.compile(r"(?:TLS|SSL)_(\w+?)_WITH_(\w+)")
@@ -59,23 +72,66 @@ def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
     return context
 
 
-def client_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
+def client_context(properties: Properties, stores: Stores) -> ClientContext:
     """Returns the TLS context for connecting to a listener. Raises CredentialsError."""
+    context = _context_with_key(properties, stores.key, stores.trusted)
+    if stores.key is not None and stores.other_keys:
+        _select_key_in_handshake(context, properties, [stores.key, *stores.other_keys], stores.trusted)
+    return context
+
+
+def https_context(
+    own: Properties, system: Properties, more_trusted: list[str] | None, read: ReadFile
+) -> ssl.SSLContext:
+    """Returns a context for HTTPS requests from their `own` properties `ssl.*`. Raises CredentialsError.
+
+    `javax.net.ssl.*` in `system` supplies the stores that are not set. Without a trust store it trusts the system's
+    CAs. `more_trusted` are trusted in any case."""
+    properties = dict(own)
+    for store in (KEYSTORE, TRUSTSTORE):
+        if not any(key.startswith(store) and not key.endswith(".type") for key in own):
+            properties |= system_store(store, system, read)
+    context = client_context(properties, read_stores(properties, read))
+    if more_trusted is not None:
+        for each in (context, *context.alternatives):
+            _trust(each, more_trusted)
+    return context
+
+
+def _context_with_key(properties: Properties, key: KeyEntry | None, trusted: list[str] | None) -> ClientContext:
     context = ClientContext(ssl.PROTOCOL_TLS_CLIENT)
     _limit(context, properties)
     context.check_hostname, context.checks_hosts = False, checks_host(properties)
-    if stores.key is not None:
-        _load(context, stores.key)
-    _trust(context, stores.trusted)
+    if key is not None:
+        _load(context, key)
+    context.key = key
+    _trust(context, trusted)
     return context
 
 
-def context_with_system_trust(own: list[str] | None) -> ssl.SSLContext:
-    """Returns a context for HTTPS requests that trusts the system's CAs and the `own` ones."""
-    context = client_context({}, Stores(None, None))
-    if own is not None:
-        _trust(context, own)
-    return context
+def _select_key_in_handshake(
+    context: ClientContext, properties: Properties, keys: Sequence[KeyEntry], trusted: list[str] | None
+) -> None:
+    """Python has no callback for client certificates, but it shows each handshake message before OpenSSL acts on it.
+    At the server's request the connection switches to the context with the fitting key."""
+    chains, others = [[read_pem(each) for each in keys[0].certificates]], []
+    for key in keys[1:]:
+        with suppress(CredentialsError, ValueError):  # An unusable key must not spoil the usable ones.
+            other, chain = _context_with_key(properties, key, trusted), [read_pem(each) for each in key.certificates]
+            others.append(other)
+            chains.append(chain)
+    context.alternatives = others
+
+    def on_message(
+        connection: ssl.SSLObject | ssl.SSLSocket, direction: str, version: int, content: int, kind: int, data: bytes
+    ) -> None:
+        if (direction, content, kind) == ("read", _HANDSHAKE, CERTIFICATE_REQUEST):
+            with suppress(ValueError):  # OpenSSL rejects a damaged message itself.
+                request = parse_request(data, is_tls_1_3=version == ssl.TLSVersion.TLSv1_3)
+                if index := select_key(chains, request, datetime.now(UTC)):
+                    connection.context = others[index - 1]
+
+    context._msg_callback = on_message  # type: ignore[attr-defined]
 
 
 def checks_host(properties: Properties) -> bool:

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import re
 import ssl
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from typing import Any, Final
 
 from client.credentials.certificates import read_certificate
 from client.credentials.distinguished_name import common_name
+from client.credentials.stores import KeyEntry
 
 _DNS_NAME: Final = 0x82
 _IP_ADDRESS: Final = 0x87
@@ -26,6 +28,9 @@ class ClientContext(ssl.SSLContext):
     """Verifies host names as Java does, if `checks_hosts` is set."""
 
     checks_hosts = True
+    key: KeyEntry | None = None
+    alternatives: Sequence[ClientContext] = ()
+    """The same with each other key of the store. A connection switches to one if the server asks for its CA."""
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:
         return super().wrap_bio(incoming, outgoing, *more, **_with_bare_host(options))

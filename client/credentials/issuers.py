@@ -10,9 +10,9 @@ import logging
 import ssl
 from typing import TYPE_CHECKING
 
-from client.credentials.contexts import client_context, context_with_system_trust
+from client.credentials.contexts import https_context
 from client.credentials.errors import CredentialsError
-from client.credentials.stores import read_stores, trusted_certificates
+from client.credentials.stores import trusted_certificates
 
 if TYPE_CHECKING:
     from client.credentials.sasl_properties import SaslProperties
@@ -25,10 +25,10 @@ def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
     module = sasl.find_module("OAUTHBEARER")
     options = {} if module is None else {name: text for name, text in module.options.items() if name.startswith("ssl.")}
     if options:
-        return client_context(options, read_stores(options, sasl.read))
+        return https_context(options, sasl.properties, None, sasl.read)
     try:
         own = trusted_certificates(sasl.properties, sasl.read)
     except CredentialsError as error:  # The issuer may not need this trust store.
         logger.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
         own = None
-    return context_with_system_trust(own)
+    return https_context({}, sasl.properties, own, sasl.read)

@@ -6,6 +6,7 @@ DefaultSslEngineFactory.createKeystore and createTruststore.
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -29,6 +30,8 @@ _BINARY: Final = ("JKS", "PKCS12")
 _SEQUENCE: Final = b"\x30"
 """The first byte of a PKCS 12 store."""
 
+logger = logging.getLogger(__name__)
+
 Properties = Mapping[str, str]
 ReadFile = Callable[[str], bytes]
 Now = Callable[[], int]
@@ -49,15 +52,39 @@ class Stores(NamedTuple):
     key: KeyEntry | None
     trusted: list[str] | None
     """The trusted certificates; None stands for those that the system trusts."""
+    other_keys: Sequence[KeyEntry] = ()
+    """A client presents one of these if the server names its CA, and not that of `key`."""
 
 
 def read_stores(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> Stores:
     """Raises CredentialsError."""
-    return Stores(key_entry(properties, read, now_ms), trusted_certificates(properties, read))
+    keys = _key_entries(properties, read, now_ms)
+    return Stores(keys[0] if keys else None, trusted_certificates(properties, read), keys[1:])
+
+
+def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str, str]:
+    """Translates Java's `javax.net.ssl.*` into the properties of KEYSTORE or TRUSTSTORE.
+
+    As in Java, a file that cannot be read counts as not set."""
+    name = "javax.net.ssl.keyStore" if store == KEYSTORE else "javax.net.ssl.trustStore"
+    location = properties.get(name, "")
+    if location in ("", "NONE"):
+        return {}
+    try:
+        read(location)
+    except OSError as error:
+        logger.warning("%s = %s is ignored, because it cannot be read: %s", name, location, error.strerror or error)
+        return {}
+    names = {f"{store}.location": name, f"{store}.password": f"{name}Password", f"{store}.type": f"{name}Type"}
+    return {key: properties[java] for key, java in names.items() if properties.get(java)}
 
 
 def key_entry(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> KeyEntry | None:
     """Returns the key that `ssl.keystore.*` describes; None where there is none. Raises CredentialsError."""
+    return next(iter(_key_entries(properties, read, now_ms)), None)
+
+
+def _key_entries(properties: Properties, read: ReadFile, now_ms: Now | None) -> list[KeyEntry]:
     key = properties.get(f"{KEYSTORE}.key")
     chain = properties.get(f"{KEYSTORE}.certificate.chain")
     key_password = properties.get("ssl.key.password")
@@ -67,29 +94,29 @@ def key_entry(properties: Properties, read: ReadFile, now_ms: Now | None = None)
         if chain is None:
             raise CredentialsError(f"{KEYSTORE}.key is set, and {KEYSTORE}.certificate.chain is not")
         _check_inline(properties, KEYSTORE, f"{KEYSTORE}.key")
-        return _pem_entry(key, chain, key_password, f"{KEYSTORE}.key", f"{KEYSTORE}.certificate.chain")
+        return [_pem_entry(key, chain, key_password, f"{KEYSTORE}.key", f"{KEYSTORE}.certificate.chain")]
     location = properties.get(f"{KEYSTORE}.location")
     if location is None:
         _check_no_password(properties, KEYSTORE)
-        return None
+        return []
     place, password = f"{KEYSTORE}.location = {location}", properties.get(f"{KEYSTORE}.password")
     content = _content(properties, KEYSTORE, read)
     if _type(properties, KEYSTORE) == PEM:
         text = _text(content)
-        return _pem_entry(text, text, key_password, place, place)
+        return [_pem_entry(text, text, key_password, place, place)]
     if password is None:
         raise CredentialsError(f"{KEYSTORE}.location is set, and {KEYSTORE}.password is not")
     with _about(place):
         moment_ms = time.time_ns() // 1_000_000 if now_ms is None else now_ms()
-        entry = _binary_entry(content, password, key_password, moment_ms)
-    if entry is None:
+        entries = _binary_entries(content, password, key_password, moment_ms)
+    if not entries:
         raise CredentialsError(f"{place}: there is no private key in it")
-    return entry
+    return entries
 
 
 def trusted_certificates(properties: Properties, read: ReadFile) -> list[str] | None:
-    """Returns the certificates that `ssl.truststore.*` describes; None where there are none. Raises
-    CredentialsError."""
+    """Returns the certificates that `ssl.truststore.*` describes, or else `javax.net.ssl.trustStore`; None where there
+    are none. Raises CredentialsError."""
     inline = properties.get(f"{TRUSTSTORE}.certificates")
     if inline is not None:
         _check_inline(properties, TRUSTSTORE, f"{TRUSTSTORE}.certificates")
@@ -97,7 +124,11 @@ def trusted_certificates(properties: Properties, read: ReadFile) -> list[str] | 
     location = properties.get(f"{TRUSTSTORE}.location")
     if location is None:
         _check_no_password(properties, TRUSTSTORE)
-        return None
+        system = system_store(TRUSTSTORE, properties, read)
+        try:
+            return trusted_certificates(system, read) if system else None
+        except CredentialsError as error:
+            raise CredentialsError(f"javax.net.ssl.trustStore: {error}") from None
     place, content = f"{TRUSTSTORE}.location = {location}", _content(properties, TRUSTSTORE, read)
     if _type(properties, TRUSTSTORE) == PEM:
         return _certificates(_text(content), place)
@@ -152,28 +183,33 @@ def _about(place: str) -> Iterator[None]:
         raise CredentialsError(f"{place}: {error}") from None
 
 
-def _binary_entry(content: bytes, password: str, key_password: str | None, now_ms: int) -> KeyEntry | None:
-    """Returns a key of a JKS or PKCS 12 store. Java accepts either format under either type."""
+def _binary_entries(content: bytes, password: str, key_password: str | None, now_ms: int) -> list[KeyEntry]:
+    """Returns the keys of a JKS or PKCS 12 store. Java accepts either format under either type."""
     is_jks = content.startswith(jks.MAGIC)
-    found = _choose_key(
-        jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys, now_ms
-    )
-    if found is None:
-        return None
-    key = jks.decrypt_key(found.content, key_password or password) if is_jks else found.content
-    return KeyEntry(pem.written(pem.PRIVATE_KEY, key), None, _as_pem(found.certificates))
+    stored = jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys
+    entries: list[KeyEntry] = []
+    for found in _by_preference(stored, now_ms):
+        try:
+            key = jks.decrypt_key(found.content, key_password or password) if is_jks else found.content
+        except ValueError:
+            if not entries:
+                raise
+            continue  # Another key may have a password of its own.
+        entries.append(KeyEntry(pem.written(pem.PRIVATE_KEY, key), None, _as_pem(found.certificates)))
+    return entries
 
 
-def _choose_key(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> JksKey | Pkcs12Key | None:
-    """Returns the first currently valid key in Java's order of aliases, or the first key if none is valid.
+def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[JksKey | Pkcs12Key]:
+    """Returns the keys in Java's order of aliases, but the currently valid ones first.
 
-    Java always takes the first. Counterpart: SunX509KeyManagerImpl.
+    Java ignores the validity. Counterpart: SunX509KeyManagerImpl.
     """
     in_order, now = hash_order(keys, lambda key: key.name.lower()), datetime.fromtimestamp(now_ms / 1000, UTC)
-    for key in in_order if len(in_order) > 1 else ():
-        if read_certificate(key.certificates[0]).is_good(now):
-            return key
-    return in_order[0] if in_order else None
+    if len(in_order) <= 1:
+        return in_order
+    return sorted(
+        in_order, key=lambda key: not (key.certificates and read_certificate(key.certificates[0]).is_good(now))
+    )
 
 
 def _binary_trusted(content: bytes, password: str | None) -> list[str]:

@@ -48,9 +48,9 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 
     A node's server.properties is accepted too; `servers` then selects its listener.
     """
-    from config.java_options import java_options
+    from config.java_options import client_java_options
 
-    properties = java_options(os.environ)
+    properties = client_java_options(os.environ)
     for file in files:
         node = node_file(file)
         if node is None:

@@ -101,7 +101,7 @@ _WITHOUT_EFFECT: Final = (
     *("share.", "socket.connection.setup.timeout.max.ms", "transaction.", "value.deserializer", "value.serializer"),
 )
 """Prefixes of properties that have no counterpart and do not affect a command's output or records."""
-_OF_SECURITY: Final = ("ssl.", "sasl.", "security.", "java.", "org.apache.kafka.")
+_OF_SECURITY: Final = ("ssl.", "sasl.", "security.", "java.", "javax.net.ssl.", "org.apache.kafka.")
 _IDEMPOTENT_IN_FLIGHT: Final = 5
 _MESSAGE_BYTES: Final = 1_000_000
 _SESSION_MS: Final = 45_000

@@ -90,12 +90,16 @@ def _silent() -> logging.Logger:
 def _security_settings(properties: Mapping[str, str]) -> dict[str, Any]:
     """Returns the keys, certificates and other security settings, from validated properties."""
     from client.credentials.contexts import IDENTIFICATION, checks_host
-    from client.credentials.stores import key_entry, trusted_certificates
+    from client.credentials.stores import read_stores
+    from commands.kafka.client_key import key_for_cluster
     from commands.kafka.java_trust import java_trust_settings
 
     settings: dict[str, Any] = {"security.protocol": properties["security.protocol"].strip().lower()}
     settings[IDENTIFICATION] = "https" if checks_host(properties) else "none"
-    entry, trusted = key_entry(properties, read_file), trusted_certificates(properties, read_file)
+    stores = read_stores(properties, read_file)
+    is_encrypted = settings["security.protocol"].endswith("ssl")
+    entry = key_for_cluster(properties, stores) if stores.other_keys and is_encrypted else stores.key
+    trusted = stores.trusted
     if entry is not None:
         settings |= {"ssl.key.pem": entry.key, "ssl.certificate.pem": "".join(entry.certificates)}
         if entry.password is not None:

@@ -58,8 +58,8 @@ OTHER_HOST = Way("kafka.example.com")
 WAYS: Final = (USUAL, OWN, OTHERS, TWO_KEYS, FULL_STOP, PART, DOMAIN, OTHER_HOST)
 IN: Final = {
     "Java": {USUAL, OWN, TWO_KEYS, FULL_STOP, PART, DOMAIN},
-    "commands": {USUAL, OWN, FULL_STOP, PART, DOMAIN},
-    "producers": {USUAL, OWN, FULL_STOP, PART, DOMAIN},
+    "commands": {USUAL, OWN, TWO_KEYS, FULL_STOP, PART, DOMAIN},
+    "producers": {USUAL, OWN, TWO_KEYS, FULL_STOP, PART, DOMAIN},
     "librdkafka": {USUAL, FULL_STOP},
     "kcat": {USUAL},
     "aiokafka": {USUAL},
