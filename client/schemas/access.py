@@ -5,7 +5,8 @@
     schema.registry.ssl.*             the stores, under the names of Kafka's `ssl.*`
 
 Each key may have the prefix `schema.registry.`. Without a source, the key that is set decides. Without
-`schema.registry.ssl.*` the client trusts the system's CAs and those of `ssl.truststore.*`.
+`schema.registry.ssl.*` the client trusts the system's CAs and those of `ssl.truststore.*`. Java's `javax.net.ssl.*`
+properties supply a store that is not set. `http_options.py` has further keys.
 """
 
 from __future__ import annotations
@@ -17,8 +18,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from client.credentials.errors import CredentialsError
+from client.credentials.keys import STORE_KEYS
 from client.credentials.outgoing import read_file
 from client.errors import ClientError
+from client.schemas import http_options
+from client.schemas.http_options import HttpOptions
 from client.settings import REGISTRY_URL
 
 if TYPE_CHECKING:
@@ -34,12 +38,8 @@ _HEADERS: Final = {
     "bearer.auth.identity.pool.id": "Confluent-Identity-Pool-Id",
 }
 _OF_LOGINS: Final = (_BASIC, _USER_INFO, _BEARER, _TOKEN, *_HEADERS)
-_OF_STORES: Final = (
-    *(f"ssl.truststore.{each}" for each in ("location", "password", "type", "certificates")),
-    *(f"ssl.keystore.{each}" for each in ("location", "password", "type", "key", "certificate.chain")),
-    *("ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.cipher.suites"),
-)
-KEYS: Final = (REGISTRY_URL, *_OF_LOGINS, *(PREFIX + key for key in (*_OF_LOGINS, *_OF_STORES)))
+_WITH_ANY_PREFIX: Final = (*_OF_LOGINS, *http_options.KEYS)
+KEYS: Final = (REGISTRY_URL, *_WITH_ANY_PREFIX, *(PREFIX + key for key in (*_WITH_ANY_PREFIX, *STORE_KEYS)))
 
 
 def _system_trust() -> ssl.SSLContext:
@@ -52,6 +52,7 @@ class Access(NamedTuple):
     tls: Callable[[], ssl.SSLContext] = _system_trust
     """Makes the context for `https://`. Raises CredentialsError."""
     headers: Mapping[str, str] = {}
+    http: HttpOptions = HttpOptions()
 
     def logged_in(self, authorization: str | None) -> Access:
         """Returns the same with another header `Authorization`, or without one."""
@@ -72,7 +73,7 @@ def access_of(properties: Mapping[str, str]) -> Access:
         raise ClientError(f"The login for the Schema Registry: {error}") from None
     headers = {name: known[key] for key, name in _HEADERS.items() if key in known}
     stores = {key: value for key, value in own.items() if key.startswith("ssl.")}
-    return Access(authorization, partial(_context, stores, properties), headers)
+    return Access(authorization, partial(_context, stores, properties), headers, http_options.http_options(known))
 
 
 def _basic(properties: Mapping[str, str]) -> Callable[[], str] | None:
@@ -111,9 +112,7 @@ def _bearer(properties: Mapping[str, str]) -> Callable[[], str] | None:
 
 
 def _context(stores: Mapping[str, str], of_cluster: Mapping[str, str]) -> ssl.SSLContext:
-    from client.credentials.contexts import client_context, context_with_system_trust
-    from client.credentials.stores import read_stores, trusted_certificates
+    from client.credentials.contexts import https_context
+    from client.credentials.stores import trusted_certificates
 
-    if stores:
-        return client_context(stores, read_stores(stores, read_file))
-    return context_with_system_trust(trusted_certificates(of_cluster, read_file))
+    return https_context(stores, of_cluster, None if stores else trusted_certificates(of_cluster, read_file), read_file)

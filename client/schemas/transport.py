@@ -1,6 +1,7 @@
 """JSON over HTTP to one of a registry's URLs, on persistent connections. Thread-safe.
 
-Redirects are not followed, so credentials go only to the configured URLs.
+Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes
+to the next URL, and after the last one it is retried with a backoff. Counterpart: RestService.
 """
 
 from __future__ import annotations
@@ -9,7 +10,8 @@ import http.client
 import json
 import ssl
 import threading
-from collections.abc import Mapping
+import time
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
@@ -24,6 +26,8 @@ CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 ANSWER_BYTES_MAX: Final = 64 << 20
 IDLE_MAX: Final = 4
 """The most idle connections to keep."""
+_NOT_EXECUTED: Final = (408, 429)
+_RETRIABLE: Final = (*_NOT_EXECUTED, 500, 502, 503, 504)
 
 
 class Endpoint(NamedTuple):
@@ -59,12 +63,38 @@ def _endpoint(url: str) -> Endpoint:
     return Endpoint(parts.scheme, parts.hostname, port, path, shown, login)
 
 
+class _Response(NamedTuple):
+    status: int
+    data: bytes
+    retry_after_s: float
+
+
+class _Failure(NamedTuple):
+    """The outcome of an attempt at one URL."""
+
+    error: RegistryRefusedError | str
+    is_temporary: bool
+    may_have_effect: bool
+    retry_after_s: float = 0.0
+
+
+class _NotSentError(OSError):
+    """The connection has failed before the request was sent."""
+
+
+_ERRORS: Final = (OSError, ValueError, http.client.HTTPException, CredentialsError, AuthenticationError)
+
+
 class Transport:
-    def __init__(self, urls: str, access: Access, timeout_s: float) -> None:
-        """Raises ClientError for a bad address. It connects with the first request."""
+    def __init__(
+        self, urls: str, access: Access, timeout_s: float, sleep: Callable[[float], None] = time.sleep
+    ) -> None:
+        """No retry begins after `timeout_s`. Raises ClientError for a bad address, and does not connect yet."""
         self._endpoints = endpoints_of(urls)
         self._access = access
         self._timeout_s = timeout_s
+        self._sleep = sleep
+        self._reached: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, http.client.HTTPConnection]] = []
         self._lock = threading.Lock()
 
@@ -75,17 +105,47 @@ class Transport:
     def ask(self, method: str, path: str, body: object = None) -> Any:
         """Returns the JSON of the response. Raises RegistryUnavailableError or RegistryRefusedError."""
         data = None if body is None else json.dumps(body).encode()
-        failures = []
-        for endpoint in self._endpoints:
-            try:
-                response = _parse_response(*self._exchange(endpoint, method, path, data))
-            except (OSError, ValueError, http.client.HTTPException, CredentialsError, AuthenticationError) as error:
-                failures.append(f"{endpoint.shown}: {_cause(error)}")
-                continue
-            if failures:
-                self._endpoints = sorted(self._endpoints, key=lambda each: each != endpoint)
-            return response
-        raise RegistryUnavailableError(f"No answer from the Schema Registry at {'; '.join(failures)}")
+        until_s, retry = time.monotonic() + self._timeout_s, 0
+        while True:
+            failures: dict[Endpoint, _Failure] = {}
+            for endpoint in self._endpoints:
+                outcome = self._attempt(endpoint, method, path, data)
+                if not isinstance(outcome, _Failure):
+                    return outcome
+                failures[endpoint] = outcome
+                if method == "DELETE" and outcome.may_have_effect:  # A second one could delete another version.
+                    raise _error_of(failures)
+                self._demote(endpoint)
+            waits = [each.retry_after_s for each in failures.values() if each.is_temporary]
+            wait_s = max(self._access.http.backoff_before(retry), min(waits, default=0.0))
+            if not waits or retry >= self._access.http.retries or time.monotonic() + wait_s >= until_s:
+                raise _error_of(failures)
+            self._sleep(wait_s)
+            retry += 1
+
+    def _attempt(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> Any:
+        """Returns the JSON of the response, or a `_Failure`. Raises RegistryRefusedError for a final refusal."""
+        try:
+            status, body, retry_after_s = self._exchange(endpoint, method, path, data)
+        except _NotSentError as error:
+            # An address that has never responded is probably wrong, and the user should hear that at once.
+            return _Failure(str(error), endpoint in self._reached, False)
+        except _ERRORS as error:
+            return _Failure(
+                _cause(error), isinstance(error, ConnectionError | TimeoutError | http.client.IncompleteRead), True
+            )
+        self._reached.add(endpoint)
+        try:
+            return _parse_response(status, body)
+        except RegistryRefusedError as error:
+            if status not in _RETRIABLE:
+                raise
+            return _Failure(error, True, status not in _NOT_EXECUTED, retry_after_s)
+        except OSError as error:
+            return _Failure(str(error), status in _RETRIABLE, status not in _NOT_EXECUTED, retry_after_s)
+
+    def _demote(self, endpoint: Endpoint) -> None:
+        self._endpoints = sorted(self._endpoints, key=lambda each: each == endpoint)
 
     def close(self) -> None:
         with self._lock:
@@ -93,7 +153,7 @@ class Transport:
         for _, connection in idle:
             connection.close()
 
-    def _exchange(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> tuple[int, bytes]:
+    def _exchange(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> _Response:
         # The registry may have closed an idle connection, and only a deletion cannot be repeated.
         if method != "DELETE" and (idle := self._take(endpoint)) is not None:
             try:
@@ -104,13 +164,17 @@ class Transport:
 
     def _send(
         self, connection: http.client.HTTPConnection, endpoint: Endpoint, method: str, path: str, data: bytes | None
-    ) -> tuple[int, bytes]:
+    ) -> _Response:
         try:
-            connection.request(method, endpoint.path + path, data, self._headers(endpoint))
+            # A proxy takes the whole URL of a plain request, and tunnels an encrypted one.
+            base = endpoint.shown if self._access.http.proxy and endpoint.scheme == "http" else endpoint.path
+            connection.request(method, base + path, data, self._headers(endpoint))
             response = connection.getresponse()
             result = response.read(ANSWER_BYTES_MAX + 1)
             if len(result) > ANSWER_BYTES_MAX:
                 raise OSError(f"its answer has more than {ANSWER_BYTES_MAX >> 20} MB")
+            if response.length:
+                raise http.client.IncompleteRead(result)
         except BaseException:
             connection.close()
             raise
@@ -119,7 +183,8 @@ class Transport:
                 self._idle.append((endpoint, connection))
             else:
                 connection.close()
-        return response.status, result
+        retry_after = response.getheader("retry-after", "").strip()
+        return _Response(response.status, result, float(retry_after) if retry_after.isdecimal() else 0.0)
 
     def _headers(self, endpoint: Endpoint) -> Mapping[str, str]:
         login = endpoint.authorization if self._access.authorization is None else self._access.authorization()
@@ -134,14 +199,40 @@ class Transport:
             return None if index is None else self._idle.pop(index)[1]
 
     def _connection(self, endpoint: Endpoint) -> http.client.HTTPConnection:
-        if endpoint.scheme == "http":
-            return http.client.HTTPConnection(endpoint.host, endpoint.port or 80, timeout=self._timeout_s)
-        port = endpoint.port or 443
-        return http.client.HTTPSConnection(endpoint.host, port, timeout=self._timeout_s, context=self._tls)
+        """Raises _NotSentError."""
+        options = self._access.http
+        address = (endpoint.host, endpoint.port or (80 if endpoint.scheme == "http" else 443))
+        host, port = options.proxy or address
+        timeout_s = options.connect_timeout_s or self._timeout_s
+        try:
+            if endpoint.scheme == "http":
+                connection = http.client.HTTPConnection(host, port, timeout=timeout_s)
+            else:
+                connection = http.client.HTTPSConnection(host, port, timeout=timeout_s, context=self._tls)
+                if options.proxy:
+                    connection.set_tunnel(*address)
+            try:
+                connection.connect()
+                connection.sock.settimeout(options.read_timeout_s or self._timeout_s)
+            except BaseException:
+                connection.close()
+                raise
+        except _ERRORS as error:
+            raise _NotSentError(_cause(error)) from None
+        return connection
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
         return self._access.tls()
+
+
+def _error_of(failures: Mapping[Endpoint, _Failure]) -> ClientError:
+    """A registry's own message says more than a failed connection."""
+    for failure in failures.values():
+        if isinstance(failure.error, RegistryRefusedError):
+            return failure.error
+    causes = "; ".join(f"{endpoint.shown}: {failure.error}" for endpoint, failure in failures.items())
+    return RegistryUnavailableError(f"No answer from the Schema Registry at {causes}")
 
 
 def _parse_response(status: int, data: bytes) -> Any:
@@ -164,4 +255,6 @@ def _cause(error: Exception) -> str:
         return describe_handshake_error(error, is_server=False)
     if isinstance(error, OSError):
         return error.strerror or str(error) or type(error).__name__
+    if isinstance(error, http.client.IncompleteRead):
+        return "its response ends too early"
     return "it does not speak HTTP" if isinstance(error, http.client.HTTPException) else str(error)

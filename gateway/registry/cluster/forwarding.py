@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final, NamedTuple
 
+from client.credentials.keys import SYSTEM_STORE_KEYS
 from client.schemas.access import PREFIX, Access, access_of
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+from client.schemas.http_options import HttpOptions
 from client.schemas.transport import Transport
 from gateway.http.api import ApiError
 from gateway.registry.cluster.election_protocol import Identity
@@ -31,13 +33,16 @@ class Forwarder:
         """With https it trusts `ssl.truststore.*` and presents `ssl.keystore.*`, as the listener does."""
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}
-        self._tls = cache(access_of(stores).tls)
+        system = {key: properties[key] for key in SYSTEM_STORE_KEYS if key in properties}
+        self._tls = cache(access_of(stores | system).tls)
 
     def forward(self, leader: Identity, forwarded: ForwardedRequest, timeout_s: float) -> Any:
         """Returns the leader's response. Raises ApiError."""
         if forwarded.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
             raise ApiError(errors.STORE_FAILED, f"The leader {leader.url} has no TLS, so it does not get your login")
-        access = Access(None, self._tls, {**forwarded.headers, FORWARDED: "true"}).logged_in(forwarded.authorization)
+        # The caller retries, because the leader may change meanwhile.
+        access = Access(None, self._tls, {**forwarded.headers, FORWARDED: "true"}, HttpOptions(retries=0))
+        access = access.logged_in(forwarded.authorization)
         transport = Transport(leader.url, access, timeout_s)
         try:
             return transport.ask(forwarded.method, forwarded.address, forwarded.body)

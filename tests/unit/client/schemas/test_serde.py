@@ -89,7 +89,11 @@ class Reading:
     def __init__(self, url: str) -> None:
         self.now = 0.0
         self.warnings: list[str] = []
-        self.serde = Serde(Registry(url), lambda error: self.warnings.append(str(error)), lambda: self.now)
+        self.serde = Serde(
+            Registry(url, access_of({"max.retries": "0"})),
+            lambda error: self.warnings.append(str(error)),
+            lambda: self.now,
+        )
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,55 @@
+"""The retries, timeouts and proxy of requests to a registry, under the keys of Confluent's clients.
+
+Counterparts: SchemaRegistryClientConfig, RetryExecutor.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from client.errors import ClientError
+
+_TIMES: Final = {
+    "retries.wait.ms": "backoff_s",
+    "retries.max.wait.ms": "backoff_max_s",
+    "http.connect.timeout.ms": "connect_timeout_s",
+    "http.read.timeout.ms": "read_timeout_s",
+}
+KEYS: Final = ("max.retries", *_TIMES, "proxy.host", "proxy.port")
+_NUMBER_MAX: Final = 2**31 - 1
+_PORT_MAX: Final = 65535
+
+
+class HttpOptions(NamedTuple):
+    retries: int = 3
+    backoff_s: float = 1.0
+    backoff_max_s: float = 20.0
+    connect_timeout_s: float = 0.0
+    """0 leaves it to the caller, as for the next."""
+    read_timeout_s: float = 0.0
+    proxy: tuple[str, int] | None = None
+
+    def backoff_before(self, retry: int) -> float:
+        """Returns a random wait, whose limit doubles with each retry. The first retry is number 0."""
+        return random.uniform(0, min(self.backoff_s * 2 ** min(retry, 31), self.backoff_max_s))
+
+
+def http_options(properties: Mapping[str, str]) -> HttpOptions:
+    """Raises ClientError."""
+    fields: dict[str, object] = {
+        field: _number(properties, key) / 1000 for key, field in _TIMES.items() if key in properties
+    }
+    if "max.retries" in properties:
+        fields["retries"] = _number(properties, "max.retries")
+    if "proxy.host" in properties:
+        fields["proxy"] = (properties["proxy.host"], _number(properties, "proxy.port", _PORT_MAX))
+    return HttpOptions(**fields)  # type: ignore[arg-type]
+
+
+def _number(properties: Mapping[str, str], key: str, most: int = _NUMBER_MAX) -> int:
+    text = properties.get(key, "")
+    if not (text.isascii() and text.isdigit() and len(text) <= 10 and int(text) <= most):
+        raise ClientError(f"{key} = {text}: must be a whole number from 0 to {most}, for the Schema Registry")
+    return int(text)
