@@ -69,17 +69,22 @@ def parse_time_spec(text: str) -> int:
     return parse_timestamp(f"@{when}" if when.isdecimal() else when.removeprefix("-"))
 
 
-def resolve_offsets(client: Client, partitions: Collection[TopicPartition], where: OffsetSpec) -> Offsets:
-    """Returns the offset of a spec in each partition, clamped to the log."""
+def resolve_offsets(
+    client: Client, partitions: Collection[TopicPartition], where: OffsetSpec, *, reads_committed: bool = False
+) -> Offsets:
+    """Returns the offset of a spec in each partition, clamped to the log.
+
+    With `reads_committed` the end is the last stable offset, so that no transaction is read from its middle."""
+    isolation = int(reads_committed)
     match where.kind:
         case OffsetSpecKind.TIME:
-            return offsets_since(client, partitions, where.value)[0]
+            return offsets_since(client, partitions, where.value, isolation=isolation)[0]
         case OffsetSpecKind.OFFSET:
             return within_log(client, dict.fromkeys(partitions, where.value))
         case OffsetSpecKind.AFTER_START:
             found, by = offsets_at(client, partitions, EARLIEST), where.value
         case OffsetSpecKind.BEFORE_END:
-            found, by = offsets_at(client, partitions, LATEST), -where.value
+            found, by = offsets_at(client, partitions, LATEST, isolation=isolation), -where.value
     return within_log(client, {partition: offset + by for partition, offset in found.items()}) if by else found
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import socket
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from client.address_overrides import resolve_override
@@ -23,6 +23,7 @@ from client.errors import (
     LoginRefusedError,
     NoBrokersError,
     RefusedError,
+    ThrottledError,
     UnreachableError,
     UnsupportedApiError,
     WrongAddressError,
@@ -92,6 +93,8 @@ class Client:
         self._sleep = sleep
         self._connections: dict[Address, Connection] = {}
         self._view: ClusterMetadata | None = None
+        self.known_addresses: Sequence[Address] = ()
+        """The nodes in the last metadata. They are asked when the bootstrap addresses fail."""
         self._until: float | None = None
         self._has_answer = False
         self._advertised: dict[Address, int] = {}
@@ -115,7 +118,7 @@ class Client:
         self._connections.clear()
 
     def adopt(self, settings: Settings) -> None:
-        """Uses the credentials of `settings` for new connections. Thread-safe."""
+        """Uses the credentials of `settings` for new connections and for re-authentication. Thread-safe."""
         self._settings = self._settings._replace(security=settings.security)
 
     @property
@@ -141,6 +144,8 @@ class Client:
                 attempt_began = self._clock()
                 try:
                     return attempt()
+                except ThrottledError:
+                    raise
                 except UnreachableError as error:
                     cause: ClientError = error
                 except RefusedError as error:
@@ -189,6 +194,7 @@ class Client:
     ) -> M:
         try:
             connection = self._connection(address)
+            self._await_throttle(connection)
             response = connection.ask(request, self._due(), newest, oldest)
         except UnsupportedVersionError as error:
             raise UnsupportedApiError(f"{address}: {error}") from error
@@ -211,6 +217,12 @@ class Client:
             raise _authentication_error(address, error) from error
         except OSError as error:
             raise self._unreachable(address, error) from error
+
+    def ready_connection(self, node_id: int) -> Connection | None:
+        """Returns the shared connection to a node, if it is open and can send without blocking."""
+        node = None if self._view is None else self._view.nodes.get(node_id)
+        connection = None if node is None else self._connections.get(node.address)
+        return connection if connection is not None and connection.is_ready() else None
 
     def new_connection(self, address: Address) -> Connection:
         """Returns a connection that the caller owns, for concurrent requests. Raises ClientError."""
@@ -240,7 +252,7 @@ class Client:
         """Returns the brokers, or the controllers, and which of them is the active controller."""
         if self._view is None:
             self._view = self._controllers() if self.of_controllers else self._brokers()
-            self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
+            self._note_nodes(self._view.nodes.values())
         return self._view
 
     def fresh_view(self) -> ClusterMetadata:
@@ -251,7 +263,7 @@ class Client:
     def learn(self, response: MetadataResponse) -> ClusterMetadata:
         """Updates the cached cluster metadata from a response, and returns it."""
         self._view = _view_of(response)
-        self._advertised |= {node.address: node.id for node in self._view.nodes.values()}
+        self._note_nodes(self._view.nodes.values())
         return self._view
 
     def coordinator(self, key: str, kind: int = OF_GROUP, *, is_new: bool = False) -> Node:
@@ -300,14 +312,31 @@ class Client:
         if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise RefusedError(unknown)
 
+    def _note_nodes(self, nodes: Iterable[Node]) -> None:
+        advertised = {node.address: node.id for node in nodes}
+        self._advertised |= advertised
+        self.known_addresses = tuple(advertised)
+
+    def _await_throttle(self, connection: Connection) -> None:
+        """The throttle time does not count towards the request timeout. Raises ThrottledError if the call's timeout
+        comes first."""
+        wait_s = connection.throttled_s()
+        if not wait_s:
+            return
+        if wait_s >= (self._settings.api_timeout_s if self._until is None else self._until - self._clock()):
+            raise ThrottledError(f"{connection.address} throttles this client for {wait_s:.1f} s: it exceeds a quota")
+        self._sleep(wait_s)
+
     def _ask_anyone(self, request: Message, response_type: type[M], newest: int | None, oldest: int) -> M:
-        known = [*self._connections, *self._bootstrap]
-        if self._view is not None:
-            known += [node.address for node in self._view.nodes.values()]
+        # An address that has just failed comes last, so that a silent node does not use up each attempt.
+        others = sorted((*self._bootstrap, *self.known_addresses), key=lambda each: self._failures[each])
+        known = [*self._connections, *others]
         failures: dict[Address, UnreachableError] = {}
         for address in dict.fromkeys(known):
             try:
                 return self.ask_at(address, request, response_type, newest, oldest)
+            except ThrottledError:
+                raise
             except UnreachableError as error:
                 failures[address] = error
         said = "; ".join(map(str, failures.values()))
@@ -330,6 +359,9 @@ class Client:
 
     def _connection(self, address: Address) -> Connection:
         connection = self._connections.get(address)
+        if connection is not None and connection.was_closed_while_idle():
+            self._connections.pop(address).close()
+            connection = None
         if connection is None:
             connection = self._connections[address] = self._open(address)
         return connection
@@ -341,7 +373,12 @@ class Client:
         until = min(self._due(), self._clock() + setup_s)
         try:
             connection = Connection(
-                resolve_override(address), self._settings.client_id, self._clock, until, self._settings.security
+                resolve_override(address),
+                self._settings.client_id,
+                self._clock,
+                until,
+                self._settings.security,
+                lambda: self._settings.security,
             )
         except OSError:
             self._failures[address] += 1

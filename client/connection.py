@@ -1,13 +1,18 @@
 """A blocking connection to one node. It negotiates API versions on opening, then sends one request at a time.
 
 Every step has a deadline and raises TimeoutError after it. After any error the connection is unusable, because
-responses can no longer be matched to requests. Counterpart: NetworkClient, for one node.
+responses can no longer be matched to requests. It authenticates again before its SASL session expires (KIP-368), and
+notes how long the node throttles it (KIP-219). Counterpart: NetworkClient, for one node.
 """
 
 from __future__ import annotations
 
+import math
+import random
+import select
 import socket
 import ssl
+import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -33,6 +38,11 @@ from protocol.schema import Message, UnsupportedVersionError
 
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
+SESSION_USED: Final = (0.85, 0.95)
+"""The part of a SASL session after which it is renewed. It is random, so that connections do not renew together."""
+REAUTHENTICATION_GAP_S: Final = 1.0
+"""A broker refuses to authenticate a connection again sooner than this."""
+IDLE_S: Final = 1.0
 
 _CLOSED: Final = "it closed the connection without an answer"
 _WANTS_TLS: Final = "it wants TLS: set security.protocol=SSL or SASL_SSL in the file of --command-config"
@@ -57,7 +67,14 @@ class Connection:
         clock: Callable[[], float],
         until: float,
         security: Outgoing = OPEN,
+        current_security: Callable[[], Outgoing] | None = None,
     ) -> None:
+        """`current_security` returns the credentials for a re-authentication, if they can change."""
+        self._current_security = current_security or (lambda: security)
+        self._session_due_s = math.inf
+        self._reauthenticated_s = -math.inf
+        self._received_s = clock()
+        self._throttle_s = 0.0
         self.address = address
         self._client_id = client_id
         self._clock = clock
@@ -88,6 +105,7 @@ class Connection:
         version = agreed_version(api_key(request), self._ranges, newest)
         if version < oldest:
             raise UnsupportedVersionError(f"the peer knows version {version} of {request.SPEC.name} only")
+        self._renew_session(until)
         try:
             response = self._ask(request, version, until)
         except ConnectionError as error:
@@ -101,6 +119,26 @@ class Connection:
 
     def knows(self, key: int) -> bool:
         return key in self._ranges
+
+    def newest_version(self, key: int) -> int:
+        """Returns the node's newest version of an API, or -1."""
+        return self._ranges.get(key, (-1, -1))[1]
+
+    def throttled_s(self) -> float:
+        """Returns how much longer the node reads no request, because the client has exceeded a quota."""
+        return max(self._received_s + self._throttle_s - self._clock(), 0.0) if self._throttle_s else 0.0
+
+    def is_ready(self) -> bool:
+        """Returns whether a small request can be sent without a wait or another request before it."""
+        return self._clock() + IDLE_S < self._session_due_s and not (self.throttled_s() or self.was_closed_while_idle())
+
+    def was_closed_while_idle(self) -> bool:
+        """Returns whether the node has closed the connection since its last response. No request may be in flight."""
+        if self._clock() - self._received_s < IDLE_S:
+            return False
+        poll = select.poll()
+        poll.register(self._socket, select.POLLIN)
+        return bool(poll.poll(0))
 
     def close(self) -> None:
         self._socket.close()
@@ -137,14 +175,30 @@ class Connection:
     def _authenticate(self, client: SaslClient, until: float) -> None:
         from client.credentials.login import login
 
+        self._session_due_s, began_s = math.inf, self._clock()
         steps = login(client)
         request = next(steps)
         while True:
             response = self.ask(request, until)
             try:
                 request = steps.send(response)
-            except StopIteration:
+            except StopIteration as end:
+                self._session_due_s = began_s + end.value * random.uniform(*SESSION_USED)
                 return
+
+    def _renew_session(self, until: float) -> None:
+        """Authenticates again if that is due. Raises OSError."""
+        if self._clock() < self._session_due_s:
+            return
+        time.sleep(max(self._reauthenticated_s + REAUTHENTICATION_GAP_S - self._clock(), 0.0))
+        try:
+            client = self._current_security().sasl(self.address.host)
+            assert client is not None
+            self._authenticate(client, until)
+        except AuthenticationError as error:
+            # A session cannot change its mechanism or its user. A new connection can, or else reports the refusal.
+            raise ConnectionError(f"the re-authentication has failed: {error}") from None
+        self._reauthenticated_s = self._clock()
 
     def _first_response(self, until: float) -> ApiVersionsResponse:
         try:
@@ -172,14 +226,17 @@ class Connection:
 
         Raises OSError and UnsupportedVersionError.
         """
+        self._renew_session(until)
         return self._send(request, agreed_version(api_key(request), self._ranges, newest), until)
 
     def receive(self, sent: InFlightRequest, until: float) -> Message:
         """Returns the response to the last request. Raises OSError."""
         try:
-            return decode_response(*sent, self._frame(until))
+            response = decode_response(*sent, self._frame(until))
         except DecodeError as error:
             raise ConnectionError(f"its response cannot be parsed: {error}") from error
+        self._received_s, self._throttle_s = self._clock(), getattr(response, "throttle_time_ms", 0) / 1000
+        return response
 
     def fileno(self) -> int:
         """Returns the descriptor, which becomes readable when a response arrives."""

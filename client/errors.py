@@ -24,6 +24,10 @@ class NoBrokersError(UnreachableError):
     """A node responded, but knows no broker yet."""
 
 
+class ThrottledError(UnreachableError):
+    """The client has exceeded a quota, and the node reads no request before the call's timeout. Nothing was sent."""
+
+
 class LoginRefusedError(ClientError):
     """Authentication failed: the cluster rejected the password or the token."""
 

@@ -5,13 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from heapq import heapify, heappop
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.control import ControlRecordType, decode_control_key
 from protocol.wire import Buffer
+
+NO_EPOCH: Final = -1
 
 
 class Fetched(NamedTuple):
@@ -26,14 +28,22 @@ class Fetched(NamedTuple):
     error_code: int = 0
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
+    is_truncated: bool = False
+    """Whether a new leader lacks fetched records, from `start` on. Reading continues there."""
 
 
 def next_offset(fetched: Fetched) -> int:
     """Returns the offset after the last whole batch. Raises DecodeError for damaged batches."""
-    offset = fetched.start
+    return next_position(fetched)[0]
+
+
+def next_position(fetched: Fetched) -> tuple[int, int]:
+    """Returns `next_offset`, and the leader epoch of the batch before it or NO_EPOCH. Raises DecodeError."""
+    offset, epoch = fetched.start, NO_EPOCH
     for batch in iter_batches(fetched.data, partial_tail=True):
-        offset = max(offset, batch.next_offset)
-    return offset
+        if batch.next_offset > offset:
+            offset, epoch = batch.next_offset, batch.partition_leader_epoch
+    return offset, epoch
 
 
 def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordBatch]:

@@ -12,7 +12,8 @@ from typing import Final, NamedTuple, TypeVar
 from client.client import Client, Node
 from client.errors import RefusedError, check
 from protocol.errors import DecodeError, ErrorCode
-from protocol.ids import TopicPartition
+from protocol.exchange import api_key
+from protocol.ids import TopicPartition, by_topic
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from protocol.schema import Message
 from protocol.versioned import decode_versioned
@@ -254,30 +255,55 @@ def subscribed_in(metadata: bytes) -> list[str]:
     return found.topics
 
 
-def committed(client: Client, group: str) -> dict[TopicPartition, Position]:
-    """Returns all committed offsets of the group."""
-    from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
-
-    request = OffsetFetchRequest(group_id=group, topics=None)
+def committed(client: Client, group: str, *, requires_stable: bool = False) -> dict[TopicPartition, Position]:
+    """Returns all committed offsets of the group. With `requires_stable` it waits for transactions that commit some."""
 
     def attempt() -> dict[TopicPartition, Position]:
-        try:
-            response = _ask_coordinator(client, group, request, OffsetFetchResponse, newest=7)
-        except RefusedError as error:
-            if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
-                return {}
-            raise
-        check(response.error_code, operation="describe", group=group)
-        found: dict[TopicPartition, Position] = {}
-        for topic in response.topics:
-            for each in topic.partitions:
-                check(each.error_code, operation="describe", topic=topic.name, group=group)
-                if each.committed_offset >= 0:
-                    position = Position(each.committed_offset, each.committed_leader_epoch, each.metadata or "")
-                    found[TopicPartition(topic.name, each.partition_index)] = position
+        found, pending = _fetch_offsets(client, group, None, requires_stable)
+        if pending:
+            raise RefusedError(ErrorCode.UNSTABLE_OFFSET_COMMIT)
         return found
 
     return client.retry(attempt)
+
+
+def stable_offsets(
+    client: Client, group: str, partitions: Collection[TopicPartition]
+) -> tuple[dict[TopicPartition, Position], set[TopicPartition]]:
+    """Returns the committed offsets of these partitions, and those for which a transaction is committing one."""
+    return client.retry(lambda: _fetch_offsets(client, group, partitions, True))
+
+
+def _fetch_offsets(
+    client: Client, group: str, partitions: Collection[TopicPartition] | None, requires_stable: bool
+) -> tuple[dict[TopicPartition, Position], set[TopicPartition]]:
+    from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
+
+    request = OffsetFetchRequest(group_id=group, topics=None)
+    if partitions is not None:
+        make = OffsetFetchRequest.OffsetFetchRequestTopic
+        request.topics = [make(name=name, partition_indexes=each) for name, each in by_topic(partitions).items()]
+    try:
+        address = client.coordinator(group).address
+    except RefusedError as error:
+        if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
+            return {}, set()
+        raise
+    request.require_stable = requires_stable and client.connection(address).newest_version(api_key(request)) >= 7
+    response = client.ask_at(address, request, OffsetFetchResponse, newest=7)
+    check(response.error_code, operation="describe", group=group)
+    found: dict[TopicPartition, Position] = {}
+    pending: set[TopicPartition] = set()
+    for topic in response.topics:
+        for each in topic.partitions:
+            partition = TopicPartition(topic.name, each.partition_index)
+            if each.error_code == ErrorCode.UNSTABLE_OFFSET_COMMIT:
+                pending.add(partition)
+            elif each.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                check(each.error_code, operation="describe", topic=topic.name, group=group)
+                if each.committed_offset >= 0:
+                    found[partition] = Position(each.committed_offset, each.committed_leader_epoch, each.metadata or "")
+    return found, pending
 
 
 def commit(
@@ -286,8 +312,11 @@ def commit(
     offsets: Mapping[TopicPartition, int],
     member: tuple[str, int] = ("", -1),
     metadata: Mapping[TopicPartition, str] | None = None,
+    epochs: Mapping[TopicPartition, int] | None = None,
 ) -> None:
-    """Commits offsets for a group. `member` is an id and a generation; without it the group must be empty."""
+    """Commits offsets for a group. `member` is an id and a generation; without it the group must be empty.
+
+    `epochs` are the leader epochs of the last records, by which the next consumer detects a truncation."""
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
@@ -297,6 +326,7 @@ def commit(
             OffsetCommitRequest.OffsetCommitRequestPartition(
                 partition_index=partition,
                 committed_offset=offset,
+                committed_leader_epoch=(epochs or {}).get(TopicPartition(topic, partition), -1),
                 committed_metadata=(metadata or {}).get(TopicPartition(topic, partition), ""),
             )
         )

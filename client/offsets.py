@@ -56,8 +56,12 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
     return client.retry(attempt) if wanted else {}
 
 
-def list_offsets(client: Client, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
-    """Returns the offset at a time in milliseconds, or at a special timestamp, for each partition that has a leader."""
+def list_offsets(
+    client: Client, wanted: Mapping[TopicPartition, int], *, isolation: int = 0
+) -> dict[TopicPartition, Offset]:
+    """Returns the offset at a time in milliseconds, or at a special timestamp, for each partition that has a leader.
+
+    With READ_COMMITTED a log ends at its last stable offset."""
 
     def attempt() -> dict[TopicPartition, Offset]:
         by_leader: dict[int, dict[TopicPartition, int]] = {}
@@ -66,15 +70,15 @@ def list_offsets(client: Client, wanted: Mapping[TopicPartition, int]) -> dict[T
                 by_leader.setdefault(leader, {})[partition] = wanted[partition]
         found: dict[TopicPartition, Offset] = {}
         for leader, asked in by_leader.items():
-            found |= _list_at_leader(client, leader, asked)
+            found |= _list_at_leader(client, leader, asked, isolation)
         return found
 
     return client.retry(attempt) if wanted else {}
 
 
-def offsets_at(client: Client, partitions: Collection[TopicPartition], place: int) -> Offsets:
+def offsets_at(client: Client, partitions: Collection[TopicPartition], place: int, *, isolation: int = 0) -> Offsets:
     """Like `list_offsets`, with one timestamp for all. Raises ClientError if a partition has no leader."""
-    found = list_offsets(client, dict.fromkeys(partitions, place))
+    found = list_offsets(client, dict.fromkeys(partitions, place), isolation=isolation)
     for partition in partitions:
         if partition not in found:
             raise ClientError(f"The partition {partition} has no leader to ask for its offsets")
@@ -82,13 +86,13 @@ def offsets_at(client: Client, partitions: Collection[TopicPartition], place: in
 
 
 def offsets_since(
-    client: Client, partitions: Collection[TopicPartition], timestamp_ms: int
+    client: Client, partitions: Collection[TopicPartition], timestamp_ms: int, *, isolation: int = 0
 ) -> tuple[Offsets, list[TopicPartition]]:
     """Returns each partition's first offset at or after a time. Partitions without such a record get their end offset,
     and are also returned separately."""
-    offsets = offsets_at(client, partitions, timestamp_ms)
+    offsets = offsets_at(client, partitions, timestamp_ms, isolation=isolation)
     late = [partition for partition, offset in offsets.items() if offset == UNKNOWN]
-    return offsets | offsets_at(client, late, LATEST), late
+    return offsets | offsets_at(client, late, LATEST, isolation=isolation), late
 
 
 def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
@@ -105,9 +109,7 @@ def offsets_from(
     LATEST is the high watermark for a consumer, the last stable offset under read_committed, and the broker's log end
     offset for ANY_REPLICA.
     """
-    request = _request(client, wanted)
-    request.isolation_level, request.replica_id = isolation, replica_id
-    response = client.ask(request, ListOffsetsResponse, broker, oldest=max(_oldest(wanted), 2 if isolation else 0))
+    response = _ask(client, broker, wanted, isolation, replica_id)
     return {
         TopicPartition(answered.name, each.partition_index): Offset(each.offset, each.timestamp)
         for answered in response.topics
@@ -118,7 +120,7 @@ def offsets_from(
 
 def unusable_logs(client: Client, leader: int, partitions: Collection[TopicPartition]) -> list[TopicPartition]:
     """Returns the partitions that a broker leads without being able to read or write their logs."""
-    response = client.ask(_request(client, dict.fromkeys(partitions, LATEST)), ListOffsetsResponse, leader)
+    response = _ask(client, leader, dict.fromkeys(partitions, LATEST))
     return [
         TopicPartition(answered.name, each.partition_index)
         for answered in response.topics
@@ -127,21 +129,27 @@ def unusable_logs(client: Client, leader: int, partitions: Collection[TopicParti
     ]
 
 
-def _request(client: Client, wanted: Mapping[TopicPartition, int]) -> ListOffsetsRequest:
+def _ask(
+    client: Client, broker: int, wanted: Mapping[TopicPartition, int], isolation: int = 0, replica_id: int = CLIENT
+) -> ListOffsetsResponse:
     topics: dict[str, ListOffsetsRequest.ListOffsetsTopic] = {}
     for (topic, partition), timestamp in wanted.items():
         entry = topics.setdefault(topic, ListOffsetsRequest.ListOffsetsTopic(name=topic))
         entry.partitions.append(ListOffsetsRequest.ListOffsetsPartition(partition_index=partition, timestamp=timestamp))
-    return ListOffsetsRequest(replica_id=CLIENT, topics=list(topics.values()), timeout_ms=client.request_timeout_ms)
+    request = ListOffsetsRequest(
+        replica_id=replica_id,
+        isolation_level=isolation,
+        topics=list(topics.values()),
+        timeout_ms=client.request_timeout_ms,
+    )
+    oldest = max([2 if isolation else 0, *(_SINCE.get(timestamp, 0) for timestamp in wanted.values())])
+    return client.ask(request, ListOffsetsResponse, broker, oldest=oldest)
 
 
-def _oldest(wanted: Mapping[TopicPartition, int]) -> int:
-    """Returns the first version that supports all requested timestamps."""
-    return max((_SINCE.get(timestamp, 0) for timestamp in wanted.values()), default=0)
-
-
-def _list_at_leader(client: Client, leader: int, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
-    response = client.ask(_request(client, wanted), ListOffsetsResponse, leader, oldest=_oldest(wanted))
+def _list_at_leader(
+    client: Client, leader: int, wanted: Mapping[TopicPartition, int], isolation: int
+) -> dict[TopicPartition, Offset]:
+    response = _ask(client, leader, wanted, isolation)
     found: dict[TopicPartition, Offset] = {}
     for answered in response.topics:
         for each in answered.partitions:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from client.client import Client
+from client.connection import Connection, InFlightRequest
 from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.offsets import leaders
 from client.produce import NAMES_TOPICS, partition_for_key
@@ -25,6 +26,9 @@ from protocol.records.builder import RecordsBuilder
 from protocol.records.record import Header, increment_sequence
 
 BATCH_BYTES: Final = 256 << 10
+AT_ONCE_BYTES: Final = 8 << 10
+"""A request of this size fits into an empty socket buffer."""
+AT_ONCE_S: Final = 0.05
 RECORD_OVERHEAD_BYTES: Final = 16
 LEADERS_S: Final = 5.0
 """How long a topic's partitions and leaders are cached, unless a broker contradicts them."""
@@ -92,6 +96,8 @@ class _Call:
         self.now_ms = now_ms
         self.outcomes: dict[int, Outcome] = {}
         self.waiting: dict[int, deque[_Batch]] = {}
+        self.is_in_flight = False
+        """Whether `begin` has sent a request whose response is unread."""
 
     def timestamp(self, index: int) -> int:
         timestamp = self.records[index].timestamp
@@ -102,6 +108,14 @@ class _Call:
         if not self.waiting[partition]:
             del self.waiting[partition]
         return batch
+
+
+class PendingWrite(NamedTuple):
+    """A write whose first request is in flight."""
+
+    call: _Call
+    connection: Connection
+    sent: InFlightRequest
 
 
 class Producer:
@@ -121,9 +135,64 @@ class Producer:
             self._leaders.pop(topic, None)  # The topic may have grown.
         call = _Call(topic, records, round(self._clock() * 1000))
         self._distribute(call, self._leaders_of(client, topic))
+        return self._complete(client, call)
+
+    def begin(self, client: Client, topic: str, records: Sequence[NewRecord]) -> PendingWrite | None:
+        """The fast path of `write`, for an event loop. It sends a few records for one leader if that cannot block, and
+        otherwise returns None. Call `receive` once the connection is readable, or else `resume`."""
+        since, known = self._leaders.get(topic, (0.0, {}))
+        is_known = self._identity is not None and 0 <= self._clock() - since < LEADERS_S
+        if not is_known or sum(each.size for each in records) > AT_ONCE_BYTES:
+            return None
+        call = _Call(topic, records, round(self._clock() * 1000))
+        self._distribute(call, known)
+        leader_ids = {known[partition] for partition in call.waiting}
+        leader = leader_ids.pop() if len(leader_ids) == 1 and not call.outcomes else None
+        connection = None if leader is None else client.ready_connection(leader)
+        if connection is None:
+            return None
+        try:
+            sent = connection.send(
+                self._request(client, call, list(call.waiting)), time.monotonic() + AT_ONCE_S, NAMES_TOPICS
+            )
+        except OSError:
+            client.close()  # A broker stores nothing of an incomplete request.
+            return None
+        call.is_in_flight = True
+        return PendingWrite(call, connection, sent)
+
+    def receive(self, client: Client, pending: PendingWrite, timeout_s: float = AT_ONCE_S) -> list[Outcome] | None:
+        """Returns the outcomes, or None if the caller must `resume`."""
+        call = pending.call
+        call.is_in_flight = False
+        try:
+            response = pending.connection.receive(pending.sent, time.monotonic() + timeout_s)
+        except OSError:
+            client.close()
+            self._leaders.pop(call.topic, None)
+            return None
+        assert isinstance(response, ProduceResponse)
+        for each in response.responses[0].partition_responses:
+            if self._settle(call, each) is not None:
+                self._leaders.pop(call.topic, None)
+        return None if call.waiting else self._complete(client, call)
+
+    def resume(self, client: Client, pending: PendingWrite) -> list[Outcome]:
+        """Blocks until the write has ended as `write` does. A batch that was sent keeps its sequence number."""
+
+        def attempt() -> None:
+            if pending.call.is_in_flight:
+                self.receive(client, pending, client.request_timeout_ms / 1000)
+            if pending.call.waiting:
+                self._send_next(client, pending.call)
+
+        return self._complete(client, pending.call, attempt)
+
+    def _complete(self, client: Client, call: _Call, attempt: Callable[[], None] | None = None) -> list[Outcome]:
+        records = call.records
         try:
             while call.waiting:
-                client.retry(lambda: self._send_next(client, call))
+                client.retry(attempt or (lambda: self._send_next(client, call)))
         except ClientError as error:
             self._identity = None  # The next sequence numbers are unknown.
             return [call.outcomes.get(index, error) for index in range(len(records))]
@@ -176,13 +245,16 @@ class Producer:
     ) -> list[ProduceResponse.PartitionProduceResponse]:
         if self._identity is None or len(self._sequences) > SEQUENCES_MAX:
             self._identity, self._sequences = _new_identity(client, call.topic), {}
+        request = self._request(client, call, partitions)
+        return client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS).responses[0].partition_responses
+
+    def _request(self, client: Client, call: _Call, partitions: list[int]) -> ProduceRequest:
         data = [
             ProduceRequest.PartitionProduceData(index=each, records=self._build_batch(call, each))
             for each in partitions
         ]
         topics = [ProduceRequest.TopicProduceData(name=call.topic, partition_data=data)]
-        request = ProduceRequest(acks=-1, timeout_ms=client.request_timeout_ms, topic_data=topics)
-        return client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS).responses[0].partition_responses
+        return ProduceRequest(acks=-1, timeout_ms=client.request_timeout_ms, topic_data=topics)
 
     def _build_batch(self, call: _Call, partition: int) -> bytes:
         batch = call.waiting[partition][0]

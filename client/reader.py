@@ -1,11 +1,13 @@
 """Fetches partitions from their leaders without a group, so it leaves no state in the cluster.
 
 Each leader has its own connection with one request in flight, and the next request is sent before the caller processes
-the last response. Retriable errors are reported and retried. Counterparts: Fetcher, FetchRequestManager.
+the last response. Retriable errors are reported and retried. A new leader first confirms each position
+(`leader_epochs.py`). Counterparts: Fetcher, FetchRequestManager.
 """
 
 from __future__ import annotations
 
+import math
 import select
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -14,8 +16,9 @@ from typing import Final, NamedTuple
 from client.client import Client
 from client.connection import Connection, InFlightRequest
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, with_remedy
-from client.fetched import Fetched, next_offset
-from client.offsets import offsets_from
+from client.fetched import NO_EPOCH, Fetched, next_position
+from client.leader_epochs import LeaderEpochs
+from client.offsets import UNKNOWN, offsets_from
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -32,6 +35,8 @@ PAUSE_S: Final = 0.2
 """The retry backoff."""
 MISSING_S: Final = 5.0
 """A topic that is unknown for this long does not exist. A new one may briefly be unknown to some brokers."""
+FOLLOWER_S: Final = 300.0
+"""How long a follower is read from before the leader is asked again, because the follower may have fallen behind."""
 
 
 class FetchConfig(NamedTuple):
@@ -45,6 +50,8 @@ class FetchConfig(NamedTuple):
     rack: str = ""
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
+    idle_wait_ms: int = 0
+    """The wait of a fetch doubles up to this while no records come. A broker still responds at the first record."""
 
 
 class _BrokerConnection:
@@ -55,8 +62,8 @@ class _BrokerConnection:
         """The fetch offsets of the request in flight."""
         self.due = 0.0
         """The deadline for the response to begin."""
-        self.throttled_s = 0.0
-        """The throttle time from the broker's last response."""
+        self.wait_ms = 0
+        """The maximum wait of the last request, or 0 if it has brought records."""
 
 
 class Reader:
@@ -77,16 +84,23 @@ class Reader:
         last."""
         self._brokers: dict[TopicPartition, int] = {}
         """The broker that each partition is read from, as far as it is known."""
-        self._followed: set[TopicPartition] = set()
-        """Partitions that are fetched from a nearby follower (KIP-392)."""
+        self._followed: dict[TopicPartition, float] = {}
+        """Partitions that are fetched from a nearby follower (KIP-392), and until when."""
+        self._epochs = LeaderEpochs()
         self._connections: dict[int, _BrokerConnection] = {}
         self._missing: dict[str, float] = {}
         """Since when each topic has been unknown."""
         self._looks_next = 0.0
 
-    def add(self, positions: Mapping[TopicPartition, int]) -> None:
-        """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST."""
+    def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
+        """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST.
+
+        `epochs` are the leader epochs of the records before the offsets, where they are known."""
         self._positions |= positions
+        for partition in positions:
+            self._epochs.seek(partition, (epochs or {}).get(partition, NO_EPOCH))
+        # Only a leader validates a position.
+        self._forget_followers([each for each in self._followed if self._epochs.needs_validation(each)])
 
     def drop(self, partition: TopicPartition) -> None:
         self._positions.pop(partition, None)
@@ -101,6 +115,20 @@ class Reader:
             for each in topic.partitions
         ]
 
+    def waiting_for(self) -> tuple[list[Connection], float]:
+        """Returns the connections that await a response, and the seconds after which `read` has work without one."""
+        links = [link for link in self._connections.values() if link.sent is not None]
+        asked = {
+            partition
+            for link in links
+            for partition, offset in link.asked.items()
+            if self._positions.get(partition) == offset
+        }
+        wait_s = min((link.due - self._clock() for link in links), default=math.inf)
+        if len(asked) < len(self._positions):
+            wait_s = min(wait_s, PAUSE_S)
+        return [link.connection for link in links], max(wait_s, 0.0)
+
     def close(self) -> None:
         for link in self._connections.values():
             link.connection.close()
@@ -114,6 +142,7 @@ class Reader:
         """
         fetched = self._find_brokers()
         self._resolve_offsets()
+        fetched += self._validate_positions()
         self._send_fetches()
         waiting = {link.connection.fileno(): id for id, link in self._connections.items() if link.sent is not None}
         if fetched:
@@ -121,7 +150,7 @@ class Reader:
         poll = select.poll()
         for descriptor in waiting:
             poll.register(descriptor, select.POLLIN)
-        if not waiting:
+        if not waiting or any(link.connection.throttled_s() for link in self._connections.values()):
             timeout_s = min(timeout_s, PAUSE_S)
         for descriptor, _ in poll.poll(timeout_s * 1000):
             fetched += self._receive(waiting[descriptor])
@@ -135,6 +164,7 @@ class Reader:
 
     def _find_brokers(self) -> list[Fetched]:
         """Finds the leaders of partitions that have none yet. Returns non-retriable errors."""
+        self._forget_followers([each for each, until in self._followed.items() if until <= self._clock()])
         unknown = {each.topic for each in self._positions if each not in self._brokers}
         if not unknown or self._clock() < self._looks_next:
             return []
@@ -150,7 +180,13 @@ class Reader:
         failed: list[Fetched] = []
         for topic in response.topics:
             assert topic.name is not None
-            there = {each.partition_index: each.leader_id for each in topic.partitions}
+            there = {
+                each.partition_index: each.leader_id
+                for each in topic.partitions
+                if (partition := TopicPartition(topic.name, each.partition_index)) in self._positions
+                and partition not in self._brokers
+                and self._epochs.update_leader(partition, topic.topic_id, each.leader_epoch)
+            }
             failed += self._settle(topic.name, topic.error_code, there)
         return failed
 
@@ -188,6 +224,26 @@ class Reader:
             self._positions |= {partition: reported.offset for partition, reported in found.items()}
             self._forget(wanted.keys() - found.keys())
 
+    def _validate_positions(self) -> list[Fetched]:
+        """Moves positions back to where a new leader's log differs from the records that were read."""
+        by_leader: dict[int, list[TopicPartition]] = {}
+        for partition in self._positions:
+            if partition in self._brokers and self._epochs.needs_validation(partition):
+                by_leader.setdefault(self._brokers[partition], []).append(partition)
+        truncated: list[Fetched] = []
+        for leader, partitions in by_leader.items():
+            try:
+                ends = self._epochs.validate(self._client, leader, partitions)
+            except UnreachableError as error:
+                self._on_error(with_remedy(error))
+                ends = {}
+            self._forget(partitions - ends.keys())
+            for partition, end in ends.items():
+                if UNKNOWN < end < self._positions[partition]:
+                    self._positions[partition] = end
+                    truncated.append(Fetched(partition, end, is_truncated=True))
+        return truncated
+
     def _failure(self, partition: TopicPartition, error_code: int) -> Fetched:
         return Fetched(partition, self._positions.pop(partition), error_code=error_code)
 
@@ -202,8 +258,12 @@ class Reader:
     def _forget(self, partitions: Iterable[TopicPartition]) -> None:
         for each in partitions:
             self._brokers.pop(each, None)
-            self._followed.discard(each)
+            self._followed.pop(each, None)
         self._looks_next = max(self._looks_next, self._clock() + PAUSE_S)
+
+    def _forget_followers(self, partitions: Iterable[TopicPartition]) -> None:
+        for each in partitions:
+            del self._brokers[each], self._followed[each]
 
     # Requests and responses.
 
@@ -212,17 +272,21 @@ class Reader:
         wanted: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
             broker = self._brokers.get(partition)
-            if broker is not None and position >= 0:
+            if broker is not None and position >= 0 and not self._epochs.needs_validation(partition):
                 wanted.setdefault(broker, {})[partition] = position
         for broker, positions in wanted.items():
             link = self._connections.get(broker)
-            if link is not None and link.sent is not None:
+            if link is not None and self._is_in_the_way(link, positions):
+                self._connections.pop(broker).connection.close()
+                link = None
+            if link is not None and (link.sent is not None or link.connection.throttled_s()):
                 continue
             try:
                 if link is None:
                     link = self._connections[broker] = self._connect(broker)
-                link.due = self._clock() + self._how.max_wait_ms / 1000 + link.throttled_s + SILENCE_S
-                link.sent = link.connection.send(self._request(positions), link.due, NAMES_TOPICS)
+                link.wait_ms = max(min(2 * link.wait_ms, self._how.idle_wait_ms), self._how.max_wait_ms)
+                link.due = self._clock() + link.wait_ms / 1000 + SILENCE_S
+                link.sent = link.connection.send(self._request(positions, link.wait_ms), link.due, NAMES_TOPICS)
                 link.asked = positions
             except UnreachableError as error:
                 self._disconnect(broker, with_remedy(error))
@@ -231,25 +295,34 @@ class Reader:
             except UnsupportedVersionError as error:
                 raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
+    def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
+        """Returns whether a long fetch is in flight that lacks some of these positions. A fetch cannot be cancelled."""
+        is_long = link.sent is not None and link.wait_ms > self._how.max_wait_ms
+        return is_long and not positions.items() <= link.asked.items()
+
     def _connect(self, broker: int) -> _BrokerConnection:
         node = self._client.view().nodes.get(broker)
         if node is None:
             raise UnreachableError("it is not there at this moment")
         return _BrokerConnection(self._client.new_connection(node.address))
 
-    def _request(self, positions: Mapping[TopicPartition, int]) -> FetchRequest:
+    def _request(self, positions: Mapping[TopicPartition, int], wait_ms: int) -> FetchRequest:
         how = self._how
         topics: list[FetchRequest.FetchTopic] = []
-        for (topic, number), position in positions.items():
+        for partition, position in positions.items():
+            topic, number = partition
             if not topics or topics[-1].topic != topic:  # Brokers serve partitions in request order.
                 topics.append(FetchRequest.FetchTopic(topic=topic, partitions=[]))
             topics[-1].partitions.append(
                 FetchRequest.FetchPartition(
-                    partition=number, fetch_offset=position, partition_max_bytes=how.partition_bytes
+                    partition=number,
+                    current_leader_epoch=self._epochs.of_leader(partition),
+                    fetch_offset=position,
+                    partition_max_bytes=how.partition_bytes,
                 )
             )
         return FetchRequest(
-            max_wait_ms=how.max_wait_ms,
+            max_wait_ms=wait_ms,
             min_bytes=how.min_bytes,
             max_bytes=how.max_bytes,
             isolation_level=int(how.is_committed),
@@ -268,7 +341,6 @@ class Reader:
             return []
         link.sent = None
         assert isinstance(response, FetchResponse)
-        link.throttled_s = response.throttle_time_ms / 1000
         if response.error_code:
             self._disconnect(broker, str(RefusedError(response.error_code)))
             return []
@@ -277,8 +349,11 @@ class Reader:
             for each in topic.partitions:
                 partition = TopicPartition(topic.topic, each.partition_index)
                 start = link.asked[partition]
-                if self._positions.get(partition) == start:  # Otherwise it was dropped or moved meanwhile.
+                # The partition may have been dropped or moved meanwhile.
+                if self._positions.get(partition) == start and not self._epochs.needs_validation(partition):
                     found += self._handle_partition(partition, start, each, broker)
+        if any(each.data for each in found):
+            link.wait_ms = 0
         return found
 
     def _handle_partition(
@@ -288,7 +363,7 @@ class Reader:
             return self._handle_error(partition, response.error_code)
         if response.preferred_read_replica not in (-1, broker):
             self._brokers[partition] = response.preferred_read_replica
-            self._followed.add(partition)
+            self._followed[partition] = self._clock() + FOLLOWER_S
             return []
         if not response.records:
             end = response.last_stable_offset if self._how.is_committed else response.high_watermark
@@ -297,7 +372,7 @@ class Reader:
         aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
         fetched = Fetched(partition, start, response.records, aborted)
         try:
-            position = next_offset(fetched)
+            position, epoch = next_position(fetched)
         except DecodeError:
             del self._positions[partition]  # The caller hits the damage too when it decodes the records.
             return [fetched]
@@ -305,6 +380,7 @@ class Reader:
             return []  # No whole batch fitted. The next request lists this partition first.
         del self._positions[partition]
         self._positions[partition] = position
+        self._epochs.advance(partition, epoch)
         return [fetched]
 
     def _handle_error(self, partition: TopicPartition, error_code: int) -> list[Fetched]:

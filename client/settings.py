@@ -42,6 +42,8 @@ _TIMES: Final = {
     "retry.backoff.ms": "backoff_s",
     "retry.backoff.max.ms": "backoff_max_s",
 }
+KEYS: Final = (*_TIMES, "client.id")
+"""The keys that apply with every security protocol."""
 _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
@@ -51,7 +53,12 @@ _SECURED: Final = (
 
 def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) -> Settings:  # noqa: B008
     """Returns the settings that the properties describe, ignoring unrelated keys. Raises ClientError."""
-    changes: dict[str, float | str | Outgoing] = {"security": security_of(properties)}
+    return with_timeouts(properties, defaults._replace(security=security_of(properties)))
+
+
+def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings:
+    """Returns the settings with the timeouts and the client id of the properties. Raises ClientError."""
+    changes: dict[str, float | str] = {}
     for key, field in _TIMES.items():
         if key in properties:
             changes[field] = _milliseconds(key, properties[key]) / 1000

@@ -6,7 +6,7 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Final
 
@@ -14,14 +14,16 @@ from starlette.types import ASGIApp
 
 from client.addresses import Address, own_host_name, parse_addresses
 from client.credentials.errors import CredentialsError
+from client.credentials.keys import SYSTEM_STORE_KEYS
 from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing, read_file
 from client.errors import ClientError
 from client.escaping import escape
-from client.settings import Settings, settings_of
+from client.settings import Settings, settings_of, with_timeouts
 from config.services import REGISTRY, ServiceSpec
 from gateway.http.guard import ApiGuard
 from gateway.http.server import Listener
 from gateway.http.service import Service, ServiceConfig
+from gateway.unused_settings import unused_settings
 
 logger = logging.getLogger(__name__)
 
@@ -30,16 +32,18 @@ CONNECTIONS_MAX: Final = 4000
 """Each producer and each consumer with schemas may keep one."""
 _LOGINS: Final = ("sasl.jaas.config", "sasl.mechanism", "java.security.auth.login.config")
 _PLUGINS: Final = re.compile(r".*(resource\.extension\.class|servlet\.initializor\.classes)")
-_OWN_KEYS: Final = (
-    *("listeners", "port", "host.name", "advertised.listeners", "bootstrap.servers", "kafkastore.connection.url"),
-    *("debug", "inter.instance.", "schema.registry.inter.instance.", AUTHENTICATION, "ssl."),
-    *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
-)
-_CLIENT_KEYS: Final = ("bootstrap.servers", "security.protocol", "ssl.", "sasl.", "java.", "org.apache.kafka.")
 _CLIENT_AUTHENTICATION: Final = {"true": "required", "false": "none"}
 
 
-def api_of(api: ServiceSpec, properties: Mapping[str, str], scheme: str, bound: tuple[str, int]) -> Service:
+def api_of(
+    api: ServiceSpec,
+    properties: Mapping[str, str],
+    scheme: str,
+    bound: tuple[str, int],
+    has_https: bool = False,
+    *,
+    is_on_node: bool = False,
+) -> Service:
     """Returns the service that listens at `bound`. Raises ClientError if its properties cannot be used."""
     if api is REGISTRY:
         from gateway.registry.serving import KEYS
@@ -59,26 +63,21 @@ def api_of(api: ServiceSpec, properties: Mapping[str, str], scheme: str, bound: 
         parse_addresses(client["bootstrap.servers"]),
         settings_of(client) if needs_login else settings_without_login(client),
         properties.get("advertised.listeners", "").partition(",")[0].strip() or f"{scheme}://{Address(host, bound[1])}",
-        properties,
+        {**{key: client[key] for key in SYSTEM_STORE_KEYS if key in client}, **properties},
         with_logins,
     )
     service = create_service(config)
-    known = (*KEYS, *_OWN_KEYS, *(api.client + key for key in _CLIENT_KEYS))
-    unknown = [key for key in properties if not _is_among(key, known)]
-    if unknown:
-        logger.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(sorted(unknown))))
+    unused = unused_settings(api, properties, KEYS, has_https=has_https or scheme == "https", is_on_node=is_on_node)
+    if unused:
+        logger.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(unused)))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:
         logger.warning(
             "anyone who reaches the %s uses its login at the cluster: set %s=BASIC", api.title, AUTHENTICATION
         )
     # Only this machine reaches a loopback address, so any other host name is a DNS rebinding attempt.
     names = {host, socket.gethostname(), "host.docker.internal"} if ip.is_loopback else None
-    return service._replace(app=ApiGuard(service.app, names, properties.get("access.control.allow.origin", "")))
-
-
-def _is_among(key: str, keys: Collection[str]) -> bool:
-    """A key that ends with a dot is a prefix."""
-    return any(key == each or (each.endswith(".") and key.startswith(each)) for each in keys)
+    allowed = (properties.get(f"access.control.allow.{each}", "") for each in ("origin", "methods", "headers"))
+    return service._replace(app=ApiGuard(service.app, names, *allowed))
 
 
 def has_logins(api: ServiceSpec, properties: Mapping[str, str]) -> bool:
@@ -106,14 +105,15 @@ def settings_without_login(client: Mapping[str, str]) -> Settings:
     from client.credentials.sasl_login import NoLogin
 
     try:
-        return Settings(security=Outgoing(protocol, client, login=NoLogin("only its users have credentials")))
+        security = Outgoing(protocol, client, login=NoLogin("only its users have credentials"))
     except CredentialsError as error:
         raise ClientError(f"security.protocol={protocol}: {error}") from None
+    return with_timeouts(client, Settings(security=security))
 
 
 def listening_with(bound: socket.socket, app: ASGIApp, scheme: str, properties: Mapping[str, str]) -> Listener:
     """Raises ClientError if the keys and certificates for https cannot be used."""
-    return Listener(bound, app, _tls(properties) if scheme == "https" else None, CONNECTIONS_MAX)
+    return Listener(bound, app, _tls(properties) if scheme == "https" else None, CONNECTIONS_MAX, has_fast_path=True)
 
 
 def _tls(properties: Mapping[str, str]) -> ssl.SSLContext:

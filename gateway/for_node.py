@@ -97,7 +97,7 @@ def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) 
         known["host.name"] = spec.host
     elif REGISTRY_URL not in spec.properties:
         known |= _registry_client_properties(registry)
-    return api_of(api, known | spec.properties, spec.scheme, bound)
+    return api_of(api, known | spec.properties, spec.scheme, bound, is_on_node=True)
 
 
 def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:

@@ -7,7 +7,6 @@ import errno
 import logging
 import os
 import re
-import resource
 import socket
 import sys
 from collections.abc import Iterable, Sequence
@@ -15,7 +14,6 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, Final
 
-DESCRIPTORS_MAX: Final = 1_048_576
 DESCRIPTORS_FOR_FILES: Final = 4096
 DESCRIPTORS_FOR_THE_REST: Final = 64
 
@@ -166,19 +164,6 @@ def _bind(family: int, address: tuple[Any, ...], *, dual_stack: bool = False) ->
         bound.close()
         raise
     return bound
-
-
-def raise_descriptor_limit() -> int:
-    """Raises the limit of file descriptors as far as the system lets this process, and returns the new limit."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = DESCRIPTORS_MAX if hard == resource.RLIM_INFINITY else hard
-    while soft != resource.RLIM_INFINITY and soft < wanted:
-        try:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-            soft = wanted
-        except ValueError:
-            wanted //= 2  # macOS allows fewer than the hard limit says.
-    return DESCRIPTORS_MAX if soft == resource.RLIM_INFINITY else soft
 
 
 def connections_max(descriptors: int) -> int:

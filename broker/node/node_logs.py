@@ -14,8 +14,9 @@ from typing import Final
 
 from broker.environment.environment import Environment
 from broker.environment.time_slicing import group_by, slices
-from broker.network.sockets import raise_descriptor_limit, segment_files_max
+from broker.network.sockets import segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
+from config.descriptor_limit import raise_descriptor_limit
 from config.node_config import NodeConfig
 from protocol.ids import Uuid
 from storage.directory import CloseJob, DirectoryError, LoadJob, LogDirectories, LogSettings

@@ -1,6 +1,6 @@
 """A consumer that subscribes or is assigned, polls and commits. Not thread-safe.
 
-The owning thread calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits
+The owner calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits
 automatically. A partition that stays with the member through a rebalance keeps its position. Counterpart:
 ClassicKafkaConsumer.
 """
@@ -15,12 +15,13 @@ from typing import Final, NamedTuple, TypeVar
 
 from client.addresses import Address
 from client.client import Client
+from client.connection import Connection
 from client.consumer.fetch_buffer import FetchBuffer, MemoryBudget, PollResult
 from client.consumer.subscription import Subscription
 from client.errors import ClientError, RefusedError, UnreachableError
-from client.groups import CONSUMER, Position, commit, committed
+from client.groups import CONSUMER, Position, commit, committed, stable_offsets
 from client.membership import JoinOptions, Membership
-from client.offsets import EARLIEST, LATEST, UNKNOWN, list_offsets
+from client.offsets import EARLIEST, LATEST, READ_COMMITTED, UNKNOWN, list_offsets
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
 from protocol.errors import ErrorCode
@@ -32,10 +33,15 @@ T = TypeVar("T")
 FETCH_BYTES: Final = 256 << 10
 """Per broker and fetch. A larger batch still arrives whole."""
 FETCH_WAIT_MS: Final = 250
+IDLE_FETCH_WAIT_MS: Final = 8000
 QUIET_S: Final = 0.05
 """A poll that has records returns once no more have arrived for this long."""
 TOPICS_S: Final = 5.0
 """The interval between checks for new topics and partitions."""
+IDLE_S: Final = 30.0
+"""A consumer that has not been used for this long checks its topics only at this interval."""
+PENDING_S: Final = 0.2
+"""The interval between requests for offsets that an open transaction is committing."""
 PAUSE_S: Final = 1.0
 """The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
@@ -55,7 +61,7 @@ class ConsumerSettings(NamedTuple):
     """None turns automatic commits off."""
     reads_committed: bool = False
     session_timeout_ms: int = 45_000
-    heartbeat_s: float = 1.0
+    heartbeat_s: float = 3.0
 
 
 class IllegalStateError(ClientError):
@@ -77,7 +83,9 @@ class Consumer:
         self._patient = Client(addresses, of_client._replace(request_timeout_s=JOIN_S))
         self._settings = settings
         self._clock = clock
-        how = FetchConfig(FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed)
+        how = FetchConfig(
+            FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed, idle_wait_ms=IDLE_FETCH_WAIT_MS
+        )
         self._reader = Reader(client, how, self._note_failure, clock)
         self._buffer = FetchBuffer(self._reader, _PLACES[settings.auto_offset_reset], budget)
         self._membership = self._new_membership()
@@ -86,14 +94,17 @@ class Consumer:
         self._assigned: list[TopicPartition] = []
         self._committed: dict[TopicPartition, int] = {}
         """The positions at the last commit of all of them."""
-        self._due = {"pause": 0.0, "heartbeat": 0.0, "topics": 0.0, "commit": 0.0}
+        self._due = {"pause": 0.0, "heartbeat": 0.0, "commit": 0.0, "positions": math.inf}
+        self._used_s = clock()
+        self._topics_checked_s = -math.inf
         self._silence: tuple[float, str] | None = None
         """Since when the leaders have not responded, and the last cause."""
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Uses other credentials for new connections. Thread-safe."""
+        """Notes a request of the consumer's user, whose credentials apply from now on. Thread-safe."""
+        self._used_s = self._clock()
         self._client.adopt(of_client)
         self._patient.adopt(of_client)
 
@@ -135,9 +146,9 @@ class Consumer:
         """Moves positions to offsets, and to times in milliseconds, EARLIEST or LATEST."""
         for partition in sorted({*offsets, *times} - {*self._assigned}):
             raise self.last_error or IllegalStateError(f"No current assignment for partition {partition}")
-        found = {partition: each.offset for partition, each in list_offsets(self._client, times).items()}
+        found = self._list_offsets(times)
         late = dict.fromkeys((partition for partition, offset in found.items() if offset == UNKNOWN), LATEST)
-        found |= {partition: each.offset for partition, each in list_offsets(self._client, late).items()}
+        found |= self._list_offsets(late)
         for partition in times.keys() - found.keys():
             if times[partition] >= 0:
                 raise UnreachableError(f"The partition {partition} has no leader to ask for its offsets")
@@ -149,22 +160,37 @@ class Consumer:
     ) -> PollResult[T]:
         """Returns the next records without moving the positions. See `PollResult`.
 
-        Waits for `min_bytes`. If that is not positive, it waits for the first record and then while more keep arriving.
+        If there are none yet it returns at once, and `waiting_for` tells when to poll again. After the first record it
+        waits for `min_bytes` or, if that is not positive, while more keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
         deadline = self._clock() + timeout_s
         while True:
             result = PollResult(convert, max_bytes)
-            if self.last_error is None or isinstance(self.last_error, UnreachableError):
-                self._fill(result, deadline, min_bytes)
+            is_outdated = False
+            may_read = self.last_error is None or isinstance(self.last_error, UnreachableError)
+            if may_read:
+                is_outdated = not self._fill(result, deadline, min_bytes)
                 self._buffer.settle()
             if result.items or result.is_full:
                 return result
-            if failure := result.failure or self.last_error or self._long_silence():
+            is_over = self._clock() >= deadline
+            # A cluster that is unreachable may come back before the deadline.
+            lasting = (self.last_error or self._long_silence()) if is_over or not may_read else None
+            if failure := result.failure or lasting:
                 raise failure
-            if self._clock() >= deadline:
+            if not is_outdated or is_over:
                 return result
+
+    def waiting_for(self) -> tuple[list[Connection], float]:
+        """After an empty poll, the next is due when one of these connections is readable, after these seconds, or when
+        `state` has changed."""
+        return self._reader.waiting_for()
+
+    @property
+    def state(self) -> object:
+        return self._buffer.changes, self._subscription, self.last_error
 
     def advance(self, result: PollResult[T]) -> None:
         """Marks the records of a poll result as delivered."""
@@ -177,7 +203,8 @@ class Consumer:
         positions = self._positions()
         member = self._membership.member_id, self._membership.generation
         try:
-            commit(self._client, self._settings.group, positions if offsets is None else offsets, member, metadata)
+            given, epochs = (positions, self._buffer.epochs()) if offsets is None else (offsets, None)
+            commit(self._client, self._settings.group, given, member, metadata, epochs)
         except RefusedError as error:
             if error.code not in _FENCED:
                 raise
@@ -188,7 +215,8 @@ class Consumer:
             self._committed = positions
 
     def committed(self) -> dict[TopicPartition, Position]:
-        return committed(self._client, self._settings.group)
+        """Returns the group's offsets. It waits for open transactions that commit some."""
+        return committed(self._client, self._settings.group, requires_stable=True)
 
     def maintain(self) -> float:
         """Does the work that is due, and returns the seconds until there is more."""
@@ -215,15 +243,23 @@ class Consumer:
         due = self._due
         if self.last_error is not None or self._must_join:
             return due["pause"]
-        of_group = math.inf if self._subscription is None else min(due["heartbeat"], due["topics"])
-        return min(of_group, math.inf if self._settings.auto_commit_s is None else max(due["commit"], due["pause"]))
+        of_group = math.inf if self._subscription is None else min(due["heartbeat"], self._topics_due())
+        commits = self._settings.auto_commit_s is not None and self._positions() != self._committed
+        return min(of_group, due["positions"], max(due["commit"], due["pause"]) if commits else math.inf)
+
+    def _topics_due(self) -> float:
+        assert self._subscription is not None
+        if self._clock() - self._used_s >= IDLE_S:
+            return self._topics_checked_s + IDLE_S
+        return self._topics_checked_s + (PAUSE_S if self._subscription.lacks_topics else TOPICS_S)
 
     def _maintain(self) -> None:
         subscription = self._subscription
         if subscription is not None and not self._must_join:
             if self._is_due("heartbeat", self._settings.heartbeat_s):
                 self._heartbeat()
-            if self._is_due("topics", PAUSE_S if subscription.lacks_topics else TOPICS_S) or self.last_error:
+            if self._clock() >= self._topics_due() or self.last_error:
+                self._topics_checked_s = self._clock()
                 self._must_join |= subscription.has_changed()
         if subscription is not None and self._must_join:
             self._join(subscription)
@@ -279,14 +315,23 @@ class Consumer:
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
-        """Starts new partitions at the group's offsets, or else as `auto_offset_reset` says."""
+        """Starts new partitions at the group's offsets, or else as `auto_offset_reset` says.
+
+        A partition waits while an open transaction commits its offset (KIP-447), or its records would come twice."""
         new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
+            self._due["positions"] = math.inf
             return
-        stored = {each: position.offset for each, position in self.committed().items()}
-        self._buffer.seek({each: stored[each] for each in new & stored.keys()})
-        self._committed |= {each: stored[each] for each in new & stored.keys()}
-        self.seek({}, {each: self._reset_of(each) for each in new - stored.keys()})
+        stored, pending = stable_offsets(self._client, self._settings.group, new)
+        self._due["positions"] = self._clock() + PENDING_S if pending else math.inf
+        offsets = {each: position.offset for each, position in stored.items()}
+        self._buffer.seek(offsets, {each: position.leader_epoch for each, position in stored.items()})
+        self._committed |= offsets
+        self.seek({}, {each: self._reset_of(each) for each in new - stored.keys() - pending})
+
+    def _list_offsets(self, times: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+        found = list_offsets(self._client, times, isolation=READ_COMMITTED if self._settings.reads_committed else 0)
+        return {partition: each.offset for partition, each in found.items()}
 
     def _reset_of(self, partition: TopicPartition) -> int:
         if self._subscription is not None and self._subscription.is_newer(partition):
@@ -307,23 +352,30 @@ class Consumer:
             with suppress(ClientError):
                 self.commit()
 
-    def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> None:
-        """Ends early if the partitions change meanwhile."""
+    def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
+        """Returns False, and leaves the result empty, if the partitions have changed meanwhile."""
         self._buffer.begin(result)
         partitions = self._buffer.positions().keys()
         end, count = deadline, 0
         while not result.is_full and not 0 < min_bytes <= result.size:
             if min_bytes <= 0 and (len(result.items) > count or (result.failure and end == deadline)):
                 end, count = min(deadline, self._clock() + QUIET_S), len(result.items)
-            if self._buffer.fetch(result, max(min(end, self._next_due()) - self._clock(), 0.0)):
+            wait_s = max(min(end, self._next_due()) - self._clock(), 0.0) if result.items or result.failure else 0.0
+            if self._buffer.fetch(result, wait_s):
                 self._silence = None
-            if self._clock() >= (end if len(result.items) == count else deadline):
-                return
+            if self._buffer.has_moved:
+                result.discard()
+                return False
+            if not (result.items or result.failure) or self._clock() >= (
+                end if len(result.items) == count else deadline
+            ):
+                break
             generation = self._membership.generation
             self.maintain()
             if self._membership.generation != generation or self._buffer.positions().keys() != partitions:
                 result.discard()
-                return
+                return False
+        return True
 
     def _note_failure(self, cause: str) -> None:
         self._silence = (self._clock() if self._silence is None else self._silence[0], cause)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, Generic, TypeVar
 
 from client.errors import ClientError, RefusedError
-from client.fetched import Fetched, batches_of, next_offset
+from client.fetched import NO_EPOCH, Fetched, batches_of, next_offset, next_position
 from client.reader import Reader
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
@@ -42,9 +42,11 @@ class MemoryBudget:
 
 
 class _PartitionState:
-    def __init__(self, offset: int) -> None:
+    def __init__(self, offset: int, epoch: int) -> None:
         self.offset = offset
         """The next offset to deliver; EARLIEST or LATEST until a leader has resolved it."""
+        self.epoch = epoch
+        """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
         """Whether fetching is paused. The next poll resumes it once `fetched` is empty."""
@@ -61,13 +63,15 @@ class PollResult(Generic[T]):
         self.is_full = False
         self.failure: ClientError | None = None
         """The error that blocks one partition. The others continue."""
-        self.ends: dict[TopicPartition, tuple[_PartitionState, int]] = {}
+        self.ends: dict[TopicPartition, tuple[_PartitionState, int, int]] = {}
+        """The offset and the leader epoch that each partition reaches with these records."""
         self._convert = convert
         self._max_bytes = max_bytes
         self._fetched_bytes = 0
 
     def discard(self) -> None:
         self.items, self.size, self.ends, self.failure, self.is_full = [], 0, {}, None, False
+        self._fetched_bytes = 0
 
     def add(self, partition: TopicPartition, state: _PartitionState, fetched: Fetched) -> None:
         """Raises ClientError or DecodeError."""
@@ -82,8 +86,8 @@ class PollResult(Generic[T]):
                     return
                 self.items.append(self._convert(partition, record))
                 self.size = size
-                self.ends[partition] = (state, record.offset + 1)
-        self.ends[partition] = (state, next_offset(fetched))  # Markers and aborted records count as read.
+                self.ends[partition] = (state, record.offset + 1, batch.partition_leader_epoch)
+        self.ends[partition] = (state, *next_position(fetched))  # Markers and aborted records count as read.
         self._fetched_bytes += len(fetched.data)
         self.is_full = self._fetched_bytes > self._max_bytes + OVERHEAD_BYTES
 
@@ -95,19 +99,28 @@ class FetchBuffer:
         self._reset = reset
         self._budget = budget
         self._held_bytes = 0
+        self.changes = 0
+        """Counts the seeks and the dropped partitions."""
+        self.has_moved = False
+        """Whether a truncation has outdated the current poll result, which must then begin again."""
         self._states: dict[TopicPartition, _PartitionState] = {}
         """Ordered from least to most recently served."""
 
     def positions(self) -> dict[TopicPartition, int]:
         return {partition: state.offset for partition, state in self._states.items()}
 
-    def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
+    def epochs(self) -> dict[TopicPartition, int]:
+        return {partition: state.epoch for partition, state in self._states.items()}
+
+    def seek(self, offsets: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Adds partitions, or moves their positions. This invalidates earlier polls for them."""
         for partition, offset in offsets.items():
+            self.changes += 1
             self._reader.drop(partition)
-            self._states[partition] = _PartitionState(offset)
+            self._states[partition] = _PartitionState(offset, (epochs or {}).get(partition, NO_EPOCH))
 
     def drop(self, partition: TopicPartition) -> None:
+        self.changes += 1
         self._reader.drop(partition)
         del self._states[partition]
         if not self._states:
@@ -115,10 +128,11 @@ class FetchBuffer:
 
     def begin(self, result: PollResult[T]) -> None:
         """Fills a poll result with the buffered records."""
+        self.has_moved = False
         for partition, state in self._states.items():
             if state.is_paused and not state.fetched:
                 state.is_paused = False
-                self._reader.add({partition: state.offset})
+                self._reader.add({partition: state.offset}, {partition: state.epoch})
             for fetched in state.fetched:
                 if not self._collect(result, state, fetched):
                     break
@@ -131,6 +145,9 @@ class FetchBuffer:
             if fetched.error_code:
                 self._handle_error(result, state, fetched)
                 continue
+            if fetched.is_truncated:
+                self._handle_truncation(result, state, fetched)
+                continue
             if state.offset < 0:
                 state.offset = fetched.start
             if fetched.data:
@@ -140,9 +157,9 @@ class FetchBuffer:
 
     def advance(self, result: PollResult[T]) -> None:
         """Moves the positions past the records of a poll result."""
-        for partition, (state, offset) in result.ends.items():
+        for partition, (state, offset, epoch) in result.ends.items():
             if self._states.get(partition) is state:
-                state.offset = offset
+                state.offset, state.epoch = offset, epoch
                 state.fetched = [each for each in state.fetched if not _ends_by(each, offset)]
                 self._states[partition] = self._states.pop(partition)
         self.settle()
@@ -181,6 +198,21 @@ class FetchBuffer:
             is_outside = code == ErrorCode.OFFSET_OUT_OF_RANGE
             text = f"Offset {fetched.start} is not in the log of {partition}: seek to another" if is_outside else None
             result.failure = RefusedError(code, text, "read", topic=partition.topic)
+
+    def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
+        """Drops the fetched records, because the log has lost some of them."""
+        partition, is_behind = fetched.partition, fetched.start < state.offset
+        state.fetched = []
+        self._pause(partition, state)
+        if is_behind and self._reset is not None:
+            self.seek({partition: fetched.start})
+        if is_behind and self._reset is None and partition not in result.ends:
+            result.failure = ClientError(
+                f"The log of {partition} was truncated to offset {fetched.start}, below the position {state.offset}: "
+                "seek to another"
+            )
+        else:
+            self.has_moved = True
 
     def _pause(self, partition: TopicPartition, state: _PartitionState) -> None:
         state.is_paused = True

@@ -121,6 +121,13 @@ class StandaloneConsumer:
                 "auto.offset.reset names"
             )
             self._reader.add({partition: self._reset})
+        elif fetched.is_truncated:
+            why = f"The log of {partition} was truncated to offset {fetched.start}, and has lost records that were read"
+            if self._reset is None:
+                self._reader.drop(partition)
+                yield self._failure(fetched, self._errors._LOG_TRUNCATION, why)
+            else:
+                warn(f"{why}: it continues there")
         elif fetched.error_code:
             why = str(RefusedError(fetched.error_code, None, "read", topic=partition.topic))
             yield self._failure(fetched, fetched.error_code, why)

@@ -23,6 +23,8 @@ T = TypeVar("T")
 BODY_BYTES_MAX: Final = 8 << 20
 HELD_BYTES_MAX: Final = 32 << 20
 """The limit on the bodies of all requests in progress together."""
+SMALL_BYTES: Final = 16 << 10
+"""A body of this size is taken beyond that limit, so that slow senders of large ones do not lock out everyone."""
 READING_S: Final = 30.0
 QUERY_FIELDS_MAX: Final = 1000
 
@@ -152,7 +154,7 @@ class Request:
         self._api.held_bytes += size - self.held_bytes
         self.held_bytes = size
         self._check_size(size)
-        if self._api.held_bytes > HELD_BYTES_MAX:
+        if self._api.held_bytes > HELD_BYTES_MAX and size > SMALL_BYTES:
             raise ApiError(503, "Too many large requests are in progress: try again in a moment")
 
     async def is_abandoned(self) -> bool:

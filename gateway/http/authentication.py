@@ -8,14 +8,14 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Final
 
-from starlette.concurrency import run_in_threadpool
-
 from client.errors import LoginRefusedError
 from gateway.http.api import ApiError, Request
+from gateway.http.executor import KeyedExecutor
 from gateway.http.logins import USERS_MAX, AuthenticatedUser, Credentials, Logins, Password, Token
 
 RECENT_S: Final = 1.0
 """How long a header's result is cached, so that a burst of requests needs no thread for authentication."""
+THREADS_MAX: Final = 32
 _CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8"'}
 
 
@@ -46,6 +46,7 @@ class HeaderAuthenticator:
         self._clock = clock
         self._recent: dict[bytes, AuthenticatedUser] = {}
         self._until_s = 0.0
+        self._executor = KeyedExecutor("authentication", THREADS_MAX, per_key=1)
 
     async def of(self, request: Request) -> AuthenticatedUser:
         """Raises ApiError (401) without valid credentials, and ClientError if the cluster is unavailable."""
@@ -56,11 +57,13 @@ class HeaderAuthenticator:
         user = self._recent.get(key)
         if user is None:
             try:
-                user = await run_in_threadpool(self._logins.authenticate, credentials_of(header))
+                credentials = credentials_of(header)
+                user = await self._executor.run(key, lambda: self._logins.authenticate(credentials))
             except LoginRefusedError as error:
                 raise ApiError(40101, str(error), _CHALLENGE) from None
             self._recent[key] = user
         return user
 
     def close(self) -> None:
+        self._executor.close()
         self._logins.close()

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
+from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
 
@@ -27,6 +28,8 @@ class ClientPool:
         """The idle clients with their creation times."""
         self._lock = threading.Lock()
         self._is_closed = False
+        self._known_addresses: Sequence[Address] = ()
+        """A new client also tries these brokers, because the bootstrap servers may be down by then."""
 
     @contextmanager
     def lend(self) -> Iterator[Client]:
@@ -34,23 +37,30 @@ class ClientPool:
         if not self._free.acquire(timeout=WAIT_S):
             raise ClientError(f"{CLIENTS_MAX} other requests are in progress: try again in a moment")
         try:
-            since, client = self._take()
-            is_usable = False
-            try:
+            with self.lend_without_limit() as client:
                 yield client
-                is_usable = True
-            except ClientError:
-                is_usable = True
-                raise
-            finally:
-                with self._lock:
-                    is_kept = is_usable and not self._is_closed and self._clock() - since < AGE_S
-                    if is_kept:
-                        self._idle.append((since, client))
-                if not is_kept:
-                    client.close()
         finally:
             self._free.release()
+
+    @contextmanager
+    def lend_without_limit(self) -> Iterator[Client]:
+        """For a caller that limits its concurrent requests itself."""
+        since, client = self._take()
+        is_usable = False
+        try:
+            yield client
+            is_usable = True
+        except ClientError:
+            is_usable = True
+            raise
+        finally:
+            with self._lock:
+                self._known_addresses = client.known_addresses
+                is_kept = is_usable and not self._is_closed and self._clock() - since < AGE_S
+                if is_kept:
+                    self._idle.append((since, client))
+            if not is_kept:
+                client.close()
 
     def close(self) -> None:
         """Closes the idle clients. Requests can still borrow one, and it is closed when it comes back."""
@@ -68,4 +78,7 @@ class ClientPool:
             found = self._idle.pop() if self._idle else None
         for _, client in old:
             client.close()
-        return found or (now, self.connect())
+        if found is None:
+            found = (now, self.connect())
+            found[1].known_addresses = self._known_addresses
+        return found

@@ -114,33 +114,44 @@ class Guard:
 class ApiGuard:
     """Keeps other sites' pages away from an API. Requests from programs pass."""
 
-    def __init__(self, app: ASGIApp, names: Collection[str] | None, origins: str = "") -> None:
-        """With `names`, the Host must be this server's. `origins` are the sites that may use it, or `*`."""
+    def __init__(
+        self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""
+    ) -> None:
+        """With `names`, the Host must be this server's. `origins` are the sites that may use it, or `*`. They may use
+        these `methods` and `headers`, by default all. The three are comma-separated lists."""
         self._names = None if names is None else frozenset(name.lower() for name in names)
-        self._origins = [each.strip().rstrip("/") for each in origins.split(",") if each.strip()]
+        self._origins = [each.rstrip("/") for each in _listed(origins)]
+        self._methods = _listed(methods.upper()) or ["*"]
         self._app = app
         if self._origins:
-            self._app = CORSMiddleware(app, self._origins, allow_methods=["*"], allow_headers=["*"])
+            self._app = CORSMiddleware(app, self._origins, self._methods, _listed(headers) or ["*"])
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        refusal = self._refusal(dict(scope["headers"]))
+        refusal = self._refusal(scope["method"], dict(scope["headers"]))
         app = self._app
         if refusal is not None:
             app = JSONResponse({"error_code": refusal.status, "message": refusal.text}, refusal.status)
         await app(scope, receive, send)
 
-    def _refusal(self, headers: Mapping[bytes, bytes]) -> Refusal | None:
+    def _refusal(self, method: str, headers: Mapping[bytes, bytes]) -> Refusal | None:
         if self._names is not None and b"host" in headers:
             name = host_name(headers[b"host"].decode("latin-1")) or ""
             if not is_own(name, self._names):
                 return Refusal(421, f"Nothing is served here under the name {name!r}: set host.name to it")
         if b"origin" in headers:
             is_allowed = "*" in self._origins or headers[b"origin"].decode("latin-1") in self._origins
+            # A browser sends some POST requests without a preflight.
+            if is_allowed and method != "OPTIONS" and not {"*", method} & {*self._methods}:
+                return Refusal(403, f"Web pages may not use {method}: it is not in access.control.allow.methods")
         else:
             is_allowed = headers.get(b"sec-fetch-site", b"none") in (b"none", b"same-origin")
         if is_allowed:
             return None
         return Refusal(403, "Pages of other sites may not use this service: name them in access.control.allow.origin")
+
+
+def _listed(text: str) -> list[str]:
+    return [each.strip() for each in text.split(",") if each.strip()]
 
 
 def _declared_bytes(headers: Mapping[str, str]) -> int:

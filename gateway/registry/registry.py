@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from functools import partial
 from string import punctuation
 from typing import Any, Final
 from urllib.parse import quote
@@ -14,6 +15,7 @@ from urllib.parse import quote
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from gateway.http.api import NO_CONTENT, ApiError, Request, decode_json
+from gateway.http.executor import BusyError, KeyedExecutor
 from gateway.http.service import ServiceConfig
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
 from gateway.registry.calls.table import ExecutionMode, Route
@@ -31,7 +33,8 @@ from gateway.registry.state.state import State
 
 WAITING_MAX: Final = 2000
 """The most requests that may wait for a thread, the topic or a leader."""
-FORWARDERS: Final = 4
+PARSERS: Final = 8
+FORWARDERS: Final = 16
 REQUEST_S: Final = 5.0
 """The timeout of one request to a broker."""
 PAUSE_S: Final = 0.02
@@ -57,9 +60,9 @@ class Registry:
         self._written = self._topic(REQUEST_S)
         self._writer = Writer(self._written, self._store, self._election.is_leader)
         self._forwarder = Forwarder(own, config.properties)
-        self._parsing = ThreadPoolExecutor(1, "registry-parser")
+        self._parsing = KeyedExecutor("registry-parser", PARSERS, 1, self._timeout_s)
         self._writing = ThreadPoolExecutor(1, "registry-writer")
-        self._forwarding = ThreadPoolExecutor(FORWARDERS, "registry-forwarder")
+        self._forwarding = KeyedExecutor("registry-forwarder", FORWARDERS, 2, self._timeout_s)
         self._waiting = 0
 
     def start(self) -> None:
@@ -71,8 +74,9 @@ class Registry:
         self._election.stop()
         self._freshness.close()
         self._writing.submit(self._written.close)
-        for threads in (self._parsing, self._writing, self._forwarding):
-            threads.shutdown(wait=False)
+        self._writing.shutdown(wait=False)
+        self._parsing.close()
+        self._forwarding.close()
 
     @property
     def cluster_id(self) -> str | None:
@@ -113,8 +117,18 @@ class Registry:
             return await self._read(row.answer, request)
         if row.mode is ExecutionMode.PARSING:
             return await self._run_in_parser(row.answer, request, body)
-        known = None if row.shortcut is None else await self._run_in_parser(row.shortcut, request, body)
+        known = None if row.shortcut is None else await self._run_in_parser(partial(self._prepare, row), request, body)
         return await self._change(row, request, body) if known is None else known
+
+    def _prepare(self, row: Route, call: Call) -> Any:
+        """Returns the response if no change is needed. Otherwise the leader decides once on trial: that caches the
+        parsed schemas and their comparisons, so the writer is not held up by them."""
+        assert row.shortcut is not None
+        known = row.shortcut(call)
+        if known is None and self._election.is_leader():
+            with suppress(ApiError):
+                row.answer(call)
+        return known
 
     async def _read(self, answer: Callable[[Call], Any], request: Request) -> Any:
         if request.text("format"):
@@ -128,10 +142,10 @@ class Registry:
         def work() -> Any:
             if time.monotonic() > until_s:
                 raise ApiError(errors.TIMED_OUT, "The registry is busy with other schemas: try again in a moment")
-            with self._store.held() as state:
+            with self._store.shared() as state:
                 return answer(Call(request, body, state))
 
-        return await asyncio.wrap_future(self._parsing.submit(work))
+        return await _run(self._parsing, request, work)
 
     async def _change(self, row: Route, request: Request, body: bytes) -> Any:
         """Makes the change here or at the leader, and outlasts an election."""
@@ -172,7 +186,7 @@ class Registry:
                 raise ApiError(errors.TIMED_OUT, "Other changes have kept the leader busy: try again in a moment")
             return self._forwarder.forward(leader, forwarded, timeout_s)
 
-        answer = await asyncio.wrap_future(self._forwarding.submit(work))
+        answer = await _run(self._forwarding, request, work)
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
@@ -208,6 +222,14 @@ class Registry:
             backoff_s=PAUSE_S,
         )
         return Client(self._config.addresses, settings)
+
+
+async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any]) -> Any:
+    """A request waits only for others of its kind and subject."""
+    try:
+        return await executor.run((request.method, request.scope["raw_path"]), work)
+    except BusyError as error:
+        raise ApiError(errors.TIMED_OUT, str(error)) from None
 
 
 def _is_retriable(problem: ClientError | None) -> bool:

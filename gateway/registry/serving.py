@@ -47,6 +47,7 @@ class _RegistryApp:
 
     def close(self) -> None:
         self._registry.close()
+        self._authorizer.close()
         if self._authenticator is not None:
             self._authenticator.close()
 

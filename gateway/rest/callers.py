@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
-from starlette.concurrency import run_in_threadpool
 
 from client.client import Client
+from client.connection import Connection
 from client.producer import NewRecord, Outcome, Producer
 from client.schemas.access import access_of
 from client.schemas.cache import Cache
@@ -20,6 +21,7 @@ from client.settings import Settings
 from gateway.http.api import ApiError, Request, decode_json
 from gateway.http.authentication import HeaderAuthenticator
 from gateway.http.clients import ClientPool
+from gateway.http.executor import KeyedExecutor
 from gateway.http.logins import AuthenticatedUser, Logins
 from gateway.http.service import ServiceConfig
 from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
@@ -31,6 +33,11 @@ T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
 """The most logins that keep their producers and cached schemas. Others start over at their next request."""
+THREADS_MAX: Final = 256
+"""For the cluster, and again for the registry."""
+THREADS_PER_KEY: Final = 16
+ON_LOOP_S: Final = 0.5
+"""A thread takes over a write that has no response by then."""
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
@@ -39,12 +46,22 @@ OPAQUE: Final = "token"
 
 class _Kept(NamedTuple):
     producers: deque[Producer]
-    """The idle producers: at most as many as the clients that a user can borrow at once."""
+    """The idle producers: at most as many as the threads that a user can have at once."""
     subjects: Subjects | None
 
 
+class _Executors(NamedTuple):
+    """The registry has threads of its own, so that requests without schemas never wait for it."""
+
+    cluster: KeyedExecutor
+    registry: KeyedExecutor
+
+
 class Caller:
-    def __init__(self, owner: str, user: AuthenticatedUser, kept: _Kept, settings: ProxySettings) -> None:
+    def __init__(
+        self, owner: str, user: AuthenticatedUser, kept: _Kept, settings: ProxySettings, executors: _Executors
+    ) -> None:
+        self._executors = executors
         self.owner = owner
         """The same for all requests of a user, also after a new password or token."""
         self.user = user
@@ -58,10 +75,15 @@ class Caller:
             raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
         return self._kept.subjects
 
+    async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
+        """Runs blocking work. It waits only for the caller's other work with this key. Raises BusyError."""
+        executor = self._executors.registry if uses_registry else self._executors.cluster
+        return await executor.run(key, work, self.owner)
+
     @contextmanager
     def client(self) -> Iterator[Client]:
-        """Lends a client with the caller's login. Raises ClientError if none comes free."""
-        with self.user.clients.lend() as client:
+        """Lends a client with the caller's login, to work that an executor has admitted."""
+        with self.user.clients.lend_without_limit() as client:
             try:
                 yield client
                 return
@@ -71,14 +93,22 @@ class Caller:
                 refusal = ApiError(BAD_REQUEST, f"A name or a number does not fit Kafka's protocol: {error}")
         raise refusal
 
-    def write(self, client: Client, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
+    async def write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
         """Does as `Producer.write`."""
-        try:
-            producer = self._kept.producers.pop()
-        except IndexError:
-            producer = Producer(self._settings.compression)
-        outcomes = producer.write(client, topic, records)
-        self._kept.producers.append(producer)
+        return await self._executors.cluster.admit(("write", topic), lambda: self._write(topic, records), self.owner)
+
+    async def _write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
+        """A small write that succeeds soon stays on the event loop, because a thread would double its CPU time."""
+        producers, on_thread = self._kept.producers, self._executors.cluster.on_thread
+        producer = producers.pop() if producers else Producer(self._settings.compression)
+        with self.client() as client:
+            pending = producer.begin(client, topic, records)
+            if pending is None:
+                outcomes = await on_thread(lambda: producer.write(client, topic, records))
+            else:
+                received = producer.receive(client, pending) if await _is_readable(pending.connection) else None
+                outcomes = received or await on_thread(lambda: producer.resume(client, pending))
+        producers.append(producer)
         return outcomes
 
 
@@ -113,17 +143,21 @@ class Callers:
         self._anyone = AuthenticatedUser("", own, ClientPool(lambda: Client(config.addresses, own)))
         self._authenticator = HeaderAuthenticator(Logins(config.addresses, own)) if config.has_logins else None
         self._kept: Cache[str, _Kept] = Cache(CALLERS_MAX)
+        self._executors = _Executors(
+            KeyedExecutor("rest", THREADS_MAX, THREADS_PER_KEY),
+            KeyedExecutor("rest-schemas", THREADS_MAX, THREADS_PER_KEY),
+        )
 
     async def of(self, request: Request) -> Caller:
         """Raises ApiError without a good login, where one is needed."""
         if self._authenticator is None:
-            return Caller("", self._anyone, self._kept_for("", None), self._settings)
+            return Caller("", self._anyone, self._kept_for("", None), self._settings, self._executors)
         user = await self._authenticator.of(request)
         header = request.header("authorization").strip()
         key = sha256(header.encode()).hexdigest()
         # A token's subject need not be the user of the same name.
         owner = key if user.name == OPAQUE else f"{header.partition(' ')[0].lower()} {user.name}"
-        return Caller(owner, user, self._kept_for(key, header), self._settings)
+        return Caller(owner, user, self._kept_for(key, header), self._settings, self._executors)
 
     def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
         """Returns a handler that runs this one on a thread, with a client of the caller."""
@@ -133,8 +167,8 @@ class Callers:
                 return handler(Call(request, caller, client, body, self.base_url(request)))
 
         async def handle(request: Request) -> Any:
-            caller = await self.of(request)
-            return await run_in_threadpool(run, request, caller, await request.body())
+            caller, body = await self.of(request), await request.body()
+            return await caller.run((request.method, *request.path), lambda: run(request, caller, body))
 
         return handle
 
@@ -144,6 +178,8 @@ class Callers:
         return f"{request.scope['scheme']}://{host}" if host and not self._is_url_fixed else self._url
 
     def close(self) -> None:
+        for executor in self._executors:
+            executor.close()
         self._anyone.clients.close()
         if self._authenticator is not None:
             self._authenticator.close()
@@ -159,6 +195,23 @@ class Callers:
             subjects = None if url is None else Subjects(Registry(url, access, REGISTRY_S))
             kept = self._kept.put(key, _Kept(deque(), subjects))
         return kept
+
+
+async def _is_readable(connection: Connection) -> bool:
+    loop, descriptor = asyncio.get_running_loop(), connection.fileno()
+    is_readable: asyncio.Future[bool] = loop.create_future()
+
+    def end(outcome: bool) -> None:
+        if not is_readable.done():
+            is_readable.set_result(outcome)
+
+    timer = loop.call_later(ON_LOOP_S, end, False)
+    loop.add_reader(descriptor, end, True)
+    try:
+        return await is_readable
+    finally:
+        timer.cancel()
+        loop.remove_reader(descriptor)
 
 
 def _with_timeout(settings: Settings, timeout_s: float) -> Settings:

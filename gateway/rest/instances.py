@@ -1,4 +1,7 @@
-"""The consumers that live in the proxy. Each has a thread, which keeps it in its group and does its requests in turn.
+"""The consumers that live in the proxy. Each does its requests in turn, and keeps its place in its group between them.
+
+A consumer borrows a thread only for a job, a heartbeat or a rebalance, and not while a request waits for records. One
+timer serves them all.
 
 An instance belongs to the user that created it: names are per user, so nobody else can find it. It ends when it is
 deleted, when no request has named it for `consumer.instance.timeout.ms`, or with the process.
@@ -8,12 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from queue import Empty, SimpleQueue
 from typing import Any, Final, NamedTuple, TypeVar
 
 from client.consumer.consumer import Consumer
@@ -21,6 +25,7 @@ from client.settings import Settings
 from gateway.http.api import ApiError
 from gateway.rest.errors import CONSUMER_EXISTS, CONSUMER_NOT_FOUND, KAFKA_RETRIABLE_ERROR, TOO_MANY
 from gateway.rest.settings import ProxySettings
+from gateway.rest.workers import Workers
 
 T = TypeVar("T")
 
@@ -31,6 +36,7 @@ JOB_S: Final = 60.0
 JOINING_S: Final = 5.0
 """How long a request waits beyond its timeout while the consumer joins. Kafka delays a new group by 3 s."""
 CLOSE_S: Final = 3.0
+TICK_S: Final = 0.05
 
 logger = logging.getLogger(__name__)
 
@@ -54,7 +60,9 @@ def not_found() -> ApiError:
 
 
 class Instance:
-    def __init__(self, consumer: Consumer, reading: PollSettings, idle_s: float, on_end: Callable[[], None]) -> None:
+    def __init__(
+        self, consumer: Consumer, reading: PollSettings, idle_s: float, workers: Workers, on_end: Callable[[], None]
+    ) -> None:
         self.reading = reading
         self.turn = asyncio.Lock()
         """A request for records holds it until it has delivered them."""
@@ -63,13 +71,22 @@ class Instance:
         self._idle_s = idle_s
         self._on_end = on_end
         self._used_s = time.monotonic()
-        self._jobs: SimpleQueue[tuple[Callable[[Consumer], Any], Future[Any]] | None] = SimpleQueue()
+        self._workers = workers
+        self._jobs: deque[tuple[Callable[[Consumer], Any], Future[Any]]] = deque()
+        self._watch: tuple[object, Future[None]] | None = None
+        self._is_running = False
+        """Whether `run` is queued or in progress. It stays set once the instance has ended."""
+        self.due_s = self._used_s + idle_s
+        """When the instance has work without a request."""
         self._lock = threading.Lock()
         self.ended: Future[None] = Future()
         self.ended.set_running_or_notify_cancel()
 
-    def start(self) -> None:
-        threading.Thread(target=self._run, name="rest-consumer", daemon=True).start()
+    def claim(self) -> bool:
+        """Returns whether the caller must have `run` called, because no thread has this instance."""
+        with self._lock:
+            was_running, self._is_running, self.due_s = self._is_running, True, math.inf
+        return not was_running
 
     def touch(self, settings: Settings) -> None:
         """Notes a request. New connections use its login, because the first token may have expired."""
@@ -82,9 +99,10 @@ class Instance:
         with self._lock:
             if self.is_ending:
                 raise not_found()
-            if self._jobs.qsize() >= JOBS_MAX:
+            if len(self._jobs) >= JOBS_MAX:
                 raise ApiError(TOO_MANY, f"{JOBS_MAX} other requests wait for this consumer")
-            self._jobs.put((job, future))
+            self._jobs.append((job, future))
+        self._wake()
         return future
 
     async def do(self, job: Callable[[Consumer], T]) -> T:
@@ -95,43 +113,68 @@ class Instance:
             cause = self.consumer.last_error or "its group is still rebalancing"
             raise ApiError(KAFKA_RETRIABLE_ERROR, f"The consumer has not answered in {JOB_S:g} s: {cause}") from None
 
+    def watch(self) -> Future[None]:
+        """For a job. The future completes when the consumer's state changes, or the instance ends."""
+        changed: Future[None] = Future()
+        self._watch = (self.consumer.state, changed)
+        return changed
+
     def end(self) -> None:
         """Has the consumer finish the waiting jobs, commit if it does so automatically, and leave its group."""
         with self._lock:
             self.is_ending = True
-            self._jobs.put(None)
+        self._wake()
 
-    def _run(self) -> None:
+    def run(self) -> None:
+        """Works until nothing is due."""
         try:
-            while self._step():
-                pass
+            if self._work():
+                return
         except Exception:
             logger.exception("A consumer has failed")
-        finally:
+        with self._lock:
             self.is_ending = True
-            try:
-                self.consumer.close()
-            finally:
-                self._on_end()
-                self.ended.set_result(None)
-
-    def _step(self) -> bool:
-        wait_s = 0.0 if self.is_ending else self.consumer.maintain()
-        left_s = self._used_s + self._idle_s - time.monotonic()
+        self._notify_watcher()
+        for _, future in self._jobs:
+            if future.set_running_or_notify_cancel():
+                future.set_exception(not_found())
         try:
-            entry = self._jobs.get(timeout=max(min(wait_s, left_s), 0.0))
-        except Empty:
-            if time.monotonic() >= self._used_s + self._idle_s:
-                self.end()
-            return True
-        if entry is not None and entry[1].set_running_or_notify_cancel():
-            job, future = entry
-            try:
-                future.set_result(job(self.consumer))
-            except Exception as error:
-                future.set_exception(error)
-            self._used_s = time.monotonic()
-        return entry is not None
+            self.consumer.close()
+        except Exception:
+            logger.exception("A consumer has failed to close")
+        self._on_end()
+        self.ended.set_result(None)
+
+    def _wake(self) -> None:
+        if self.claim():
+            self._workers.submit(self.run)
+
+    def _notify_watcher(self) -> None:
+        if self._watch is not None and (self.is_ending or self._watch[0] != self.consumer.state):
+            (_, changed), self._watch = self._watch, None
+            if changed.set_running_or_notify_cancel():
+                changed.set_result(None)
+
+    def _work(self) -> bool:
+        """Returns whether the instance lives on."""
+        while True:
+            wait_s = 0.0 if self.is_ending else self.consumer.maintain()
+            self._notify_watcher()
+            with self._lock:
+                if not self._jobs:
+                    now_s = time.monotonic()
+                    if self.is_ending or now_s >= self._used_s + self._idle_s:
+                        self.is_ending = True
+                        return False
+                    self._is_running, self.due_s = False, min(now_s + wait_s, self._used_s + self._idle_s)
+                    return True
+                job, future = self._jobs.popleft()
+            if future.set_running_or_notify_cancel():
+                try:
+                    future.set_result(job(self.consumer))
+                except Exception as error:
+                    future.set_exception(error)
+                self._used_s = time.monotonic()
 
 
 class Instances:
@@ -141,6 +184,8 @@ class Instances:
         self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
         """An instance that is ending still counts here, and its name is free."""
         self._lock = threading.Lock()
+        self._workers = Workers("rest-consumer")
+        self._has_timer = False
 
     def __len__(self) -> int:
         return len(self._alive)
@@ -154,8 +199,10 @@ class Instances:
                 raise ApiError(CONSUMER_EXISTS, text)
             self._check_capacity(name.owner)
             idle_s = self._settings.instance_timeout_ms / 1000
-            instance = Instance(consumer, reading, idle_s, lambda: self._forget(key))
-            instance.start()
+            instance = Instance(consumer, reading, idle_s, self._workers, lambda: self._forget(key))
+            if not self._has_timer:
+                threading.Thread(target=self._run_timer, name="rest-consumer-timer", daemon=True).start()
+                self._has_timer = True
             self._named[name], self._alive[key] = instance, (name, instance)
 
     def get(self, name: InstanceKey) -> Instance:
@@ -174,6 +221,17 @@ class Instances:
         for instance in instances:
             with suppress(TimeoutError):
                 instance.ended.result(max(deadline - time.monotonic(), 0.0))
+
+    def _run_timer(self) -> None:
+        while True:
+            time.sleep(TICK_S)
+            now_s = time.monotonic()
+            with self._lock:
+                if not self._alive:
+                    self._has_timer = False
+                    return
+                due = [instance for _, instance in self._alive.values() if instance.due_s <= now_s]
+            self._workers.submit_background([instance.run for instance in due if instance.claim()])
 
     def _check_capacity(self, owner: str) -> None:
         limit = self._settings.instances_max

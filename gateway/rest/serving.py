@@ -28,10 +28,12 @@ def rest_proxy_of(config: ServiceConfig) -> Service:
     callers = Callers(config, own)
     consumers = ConsumerCalls(callers, config.addresses, own)
     routes = Routes(consumers.table())
-    for method, path, handler in (*v2_topics.CALLS, *produce.CALLS, ("GET", "/v3/clusters", clusters.clusters)):
+    for method, path, handler in (*v2_topics.CALLS, ("GET", "/v3/clusters", clusters.clusters)):
         routes.add(method, path, callers.blocking(handler))
     for method, path, of_cluster in (*clusters.CALLS, *topics.CALLS, *configs.CALLS, *groups.CALLS, *acls.CALLS):
         routes.add(method, CLUSTER + path, callers.blocking(in_cluster(of_cluster)))
+    for path in produce.PATHS:
+        routes.add("POST", path, partial(produce.produce, callers))
     routes.add("POST", CLUSTER + "/topics/{topic}/records", partial(records.produce, callers))
 
     async def handle(request: Request) -> Any:

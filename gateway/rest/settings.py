@@ -28,12 +28,12 @@ ISOLATIONS: Final = {"read_uncommitted": False, "read_committed": True}
 class ProxySettings(NamedTuple):
     instance_timeout_ms: int = 300_000
     cluster_timeout_ms: int = 20_000
-    instances_max: int = 200
+    instances_max: int = 2000
     request_timeout_ms: int = 1000
     request_max_bytes: int = 1 << 20
     fetch_min_bytes: int = -1
     session_timeout_ms: int = 45_000
-    heartbeat_interval_ms: int = 1000
+    heartbeat_interval_ms: int = 3000
     auto_commit_interval_ms: int = 5000
     auto_commit: bool = True
     auto_offset_reset: str = "latest"
@@ -71,7 +71,12 @@ def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
     fields |= {field: word(key, given[key], words) for key, (field, words) in _WORDS.items() if key in given}
     if REGISTRY_URL in given:
         endpoints_of(given[REGISTRY_URL])
-    return ProxySettings(**fields)  # type: ignore[arg-type]
+    settings = ProxySettings(**fields)  # type: ignore[arg-type]
+    if "heartbeat_interval_ms" in fields:
+        return settings
+    return settings._replace(
+        heartbeat_interval_ms=min(settings.heartbeat_interval_ms, settings.session_timeout_ms // 3)
+    )
 
 
 def word(key: str, text: str, words: Mapping[str, T]) -> T:

@@ -163,7 +163,10 @@ class _Comparison:
             )
             faults.append(_Fault("MISSING_ENUM_SYMBOLS", place.then("symbols"), f"[{', '.join(lost)}]", sentence))
         for index, field in enumerate(reader.fields.values()):
-            if len(faults) < MAX_INCOMPATIBILITIES:
+            same = writer.fields.get(field.name)
+            if same is not None and same.type is field.type and not field.aliases:
+                self._budget.spend()
+            elif len(faults) < MAX_INCOMPATIBILITIES:
                 faults += yield from self._field(field, writer, _Location(place, f"fields/{index}", (reader, field)))
         return faults
 

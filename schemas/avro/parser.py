@@ -16,6 +16,12 @@ _RESERVED_OF_ENUM = _RESERVED | {"default"}
 _RESERVED_OF_FIELD = frozenset({"default", "doc", "name", "order", "type", "aliases"})
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _PLAIN = {name: Type(name) for name in PRIMITIVES}
+# The most common unions are shared like the primitives, which saves memory and makes their comparison free.
+_OPTIONAL = {
+    names: Type("union", members=(_PLAIN[names[0]], _PLAIN[names[1]]))
+    for name in PRIMITIVES - {"null"}
+    for names in (("null", name), (name, "null"))
+}
 _MAX_DEFAULT_STEPS = 500_000
 
 
@@ -80,6 +86,8 @@ class Parser:
         return self._awaited.setdefault(full, (Type("", name=full), where))[0]
 
     def _union(self, nodes: list[Any], namespace: str, where: _Where) -> Type:
+        if len(nodes) == 2 and type(nodes[0]) is type(nodes[1]) is str and (shared := _OPTIONAL.get((*nodes,))):
+            return shared
         branches: dict[tuple[str, bool], Type] = {}
         for node in nodes:
             branch = self._type(node, namespace, where)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import base64
 import json
 import re
+import resource
 import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -105,6 +106,20 @@ def test_commands_serve_any_cluster() -> None:
             call(f"{rest}/topics/words", {"value_schema": '"string"', "records": [{"value": "one"}]}, AVRO)
         assert [record.value for record in kafka.records("words")] == [b"\0\0\0\0\1\6one"]
         assert call(f"{registry}/subjects") == ["words-value"]
+
+
+def test_a_command_raises_its_limit_of_open_files():
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with ExitStack() as stack:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (200, hard))
+        try:
+            url = stack.enter_context(command("rest", "-b", f"127.0.0.1:{free_ports(1)[0]}"))
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+        for _ in range(210):
+            connection = stack.enter_context(closing(HTTPConnection(url.removeprefix("http://"), timeout=120)))
+            connection.request("GET", "/nothing")
+            assert connection.getresponse().status == 404
 
 
 def test_a_command_takes_no_registry_of_another_cluster_for_its_own(monkeypatch: pytest.MonkeyPatch) -> None:

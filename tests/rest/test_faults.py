@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from barnabas.testing import BrokerError, Cluster
+from client.producer import Producer
 from tests.rest.languages import AVRO, LANGUAGES, ORDER
 from tests.rest.proxy import Proxy, proxy_here
 from tests.support.waiting import wait_until
@@ -36,6 +37,31 @@ def test_a_lost_answer_stores_no_record_twice(cluster: Cluster, proxy: Proxy) ->
     assert proxy.produce("once", "json", {"value": 2}).json["offsets"][0]["error_code"] == 50002
     proxy.write("once", 3)
     assert [each.value for each in cluster.records("once")] == [b"0", b"1", b"3"]
+
+
+@pytest.mark.parametrize("fault", ["none", "lost response", "lost request", "retriable error", "late response"])
+def test_a_write_that_begins_on_the_event_loop_is_stored_once(cluster, proxy, monkeypatch, fault):
+    topic, begun, begin = fault.replace(" ", "-"), [], Producer.begin
+    monkeypatch.setattr("client.producer.LEADERS_S", 600)
+    monkeypatch.setattr("gateway.http.clients.AGE_S", 600)
+    cluster.create_topic(topic)
+    proxy.write(topic, 0)
+    proxy.write(topic, 1)
+
+    def watched_begin(*arguments):
+        begun.append(begin(*arguments))
+        return begun[-1]
+
+    monkeypatch.setattr(Producer, "begin", watched_begin)
+    if fault.startswith("lost"):
+        cluster.disconnect("Produce", is_late=fault == "lost response")
+    elif fault == "retriable error":
+        cluster.fail("Produce", "NOT_LEADER_OR_FOLLOWER")
+    elif fault == "late response":
+        monkeypatch.setattr("gateway.rest.callers.ON_LOOP_S", 0)
+    assert [proxy.produce(topic, "json", {"value": each}).json["offsets"][0]["offset"] for each in (2, 3)] == [2, 3]
+    assert begun[0] is not None
+    assert [each.value for each in cluster.records(topic)] == [b"0", b"1", b"2", b"3"]
 
 
 def test_a_member_that_the_group_has_dropped_goes_back_to_its_commit(cluster: Cluster, proxy: Proxy) -> None:

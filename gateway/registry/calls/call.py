@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -99,7 +100,8 @@ class Call:
     def text_of(self, version: Version) -> str:
         format = self.request.text("format")
         try:
-            return self.state.parser.schema(version).formatted(format) if format else version.schema
+            parser = self.state.parser
+            return parser.compute(partial(parser.schema(version).formatted, format)) if format else version.schema
         except InvalidSchemaError as error:
             raise errors.invalid_schema(str(error)) from None
 

@@ -10,12 +10,11 @@ import time
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from starlette.concurrency import run_in_threadpool
-
 from client.client import Client
 from client.errors import UnreachableError, check
 from gateway.http.api import ApiError
 from gateway.http.clients import ClientPool
+from gateway.http.executor import KeyedExecutor
 from gateway.http.logins import AuthenticatedUser
 from gateway.registry.state.errors import FORBIDDEN
 from protocol.acls import Operation
@@ -24,6 +23,8 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 GOOD_S: Final = 5.0
 """How long a granted permission is cached. Denials are never cached."""
+THREADS_MAX: Final = 64
+THREADS_PER_USER: Final = 8
 _WITH_OPERATIONS: Final = 8
 """The first Metadata version that reports authorized operations."""
 
@@ -33,6 +34,7 @@ class Authorizer:
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
+        self._executor = KeyedExecutor("registry-authorizer", THREADS_MAX, THREADS_PER_USER)
         self._known: WeakKeyDictionary[ClientPool, tuple[float, int]] = WeakKeyDictionary()
         """Each login's expiry time and authorized operations."""
 
@@ -41,7 +43,7 @@ class Authorizer:
         enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
         until_s, operations = self._known.get(user.clients, (0.0, 0))
         if time.monotonic() >= until_s or not operations & enough:
-            operations = await run_in_threadpool(self._operations, user)
+            operations = await self._executor.run(user.clients, lambda: self._operations(user))
             self._known[user.clients] = time.monotonic() + GOOD_S, operations
         if not operations & enough:
             action, right = ("change", "write") if changes else ("read", "read")
@@ -49,6 +51,9 @@ class Authorizer:
                 FORBIDDEN,
                 f"{user.name} may not {action} schemas: that requires permission to {right} topic {self._topic}",
             )
+
+    def close(self) -> None:
+        self._executor.close()
 
     def _operations(self, user: AuthenticatedUser) -> int:
         with user.clients.lend() as client:

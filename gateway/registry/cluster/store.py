@@ -1,7 +1,7 @@
 """Keeps the state in sync with the topic. One thread reads the topic, and nothing else changes the state.
 
 Two locks guard the state, and the reader takes both. The event loop takes `read_lock` for quick lookups. Threads that
-parse schemas take the other one, so the loop never waits for them.
+parse schemas take the other one, so the loop never waits for them. Only the writer keeps it during a parse.
 """
 
 from __future__ import annotations
@@ -65,6 +65,12 @@ class Store:
     def held(self) -> Iterator[State]:
         """Locks the state and the position, for a thread that may take long."""
         with self._turn:
+            yield self.state
+
+    @contextmanager
+    def shared(self) -> Iterator[State]:
+        """Locks the state, except while the thread parses or compares schemas."""
+        with self._turn, self.state.parser.releasing(self._turn):
             yield self.state
 
     @contextmanager

@@ -123,7 +123,7 @@ class Draft:
     @cached_property
     def _normalized(self) -> str:
         try:
-            return self.schema.normalized()
+            return self._state.parser.compute(self.schema.normalized)
         except InvalidSchemaError as error:
             raise invalid_schema(str(error)) from None
 

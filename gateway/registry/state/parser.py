@@ -1,10 +1,18 @@
-"""Parses schemas with their references, when a call first needs them. It serves one thread at a time."""
+"""Parses and compares schemas with their references when a call first needs that, and caches the results.
+
+Its caller holds the state's lock. Within `releasing`, the lock is free during each parse and comparison, so that a slow
+one delays no other call. Such a caller must not iterate over the state's own containers across a call of this class.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
 from hashlib import sha256
-from typing import Final, NamedTuple
+from itertools import islice
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -14,12 +22,17 @@ from gateway.registry.state.errors import invalid_schema
 from gateway.registry.state.records import AVRO, Version
 from gateway.registry.state.subjects import context_of, within
 from schemas import InvalidSchemaError, Schema, parse
+from schemas.levels import Conflict, Level, check
 from schemas.limits import MAX_REFERENCES, MAX_SCHEMA_CHARACTERS
+from schemas.schema import Incompatibility
+
+T = TypeVar("T")
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
 """The total text length of cached schemas and their references. A single larger schema is cached alone."""
-WEIGHT_MIN: Final = 4096
+WEIGHT_MIN: Final = 1024
 """A small schema takes more memory than its text shows."""
+COMPARISONS_MAX: Final = 10_000
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
 
@@ -48,33 +61,85 @@ class Parser:
         self._kept: Cache[object, _Kept] = Cache(KEPT_CHARACTERS_MAX)
         self._prints: dict[tuple[str, int], Fingerprints] = {}
         """By context and id."""
+        self._comparisons: Cache[object, list[Incompatibility]] = Cache(COMPARISONS_MAX)
+        self._thread = threading.local()
+
+    @contextmanager
+    def releasing(self, lock: threading.Condition) -> Iterator[None]:
+        """For a thread that holds `lock`, and can do without a state that stays the same."""
+        self._thread.lock = lock
+        try:
+            yield
+        finally:
+            self._thread.lock = None
+
+    def compute(self, work: Callable[[], T]) -> T:
+        """Runs slow work that does not use the state."""
+        lock = getattr(self._thread, "lock", None)
+        if lock is None:
+            return work()
+        lock.release()
+        try:
+            return work()
+        finally:
+            lock.acquire()
 
     def schema(self, version: Version, is_new: bool = False) -> Schema:
         """A new schema must not have the faults that older registries let through. Raises ApiError."""
-        key = _key(version)
-        kept = self._kept.get(key)
+        key, cache = _key(version), self._kept  # `forget` may replace the cache meanwhile.
+        kept = cache.get(key)
         if kept is not None and (kept.is_checked or not is_new):
             return kept.schema
         referred = self._dependencies(version)
-        parsed: dict[tuple[str, int], Schema] = {}
-        for each in referred:
-            known = self._kept.get(_key(each))
-            parsed[each.subject, each.version] = known.schema if known else _parsed(each, parsed, False)
-        schema = _parsed(version, parsed, is_new)
-        self._kept.put(
-            key, _Kept(schema, is_new), sum(max(len(each.schema), WEIGHT_MIN) for each in (version, *referred))
-        )
+
+        def parse_all() -> Schema:
+            parsed: dict[tuple[str, int], Schema] = {}
+            for each in referred:
+                known = cache.get(_key(each))
+                parsed[each.subject, each.version] = known.schema if known else _parsed(each, parsed, False)
+            return _parsed(version, parsed, is_new)
+
+        schema = self.compute(parse_all)
+        cache.put(key, _Kept(schema, is_new), sum(max(len(each.schema), WEIGHT_MIN) for each in (version, *referred)))
         return schema
 
     def prints(self, version: Version) -> Fingerprints:
         """A schema that cannot be parsed has none."""
-        key = context_of(version.subject), version.id
-        if key not in self._prints:
+        key, cache = (context_of(version.subject), version.id), self._kept
+        prints = self._prints.get(key)
+        if prints is None:
             try:
-                self._prints[key] = _prints(version, self.schema(version))
+                schema = self.schema(version)
+                prints = self.compute(lambda: _prints(version, schema))
             except (ApiError, InvalidSchemaError):
                 return Fingerprints()
-        return self._prints[key]
+            if cache is self._kept and self._is_stored(version):
+                self._prints[key] = prints
+        return prints
+
+    def conflict(
+        self, level: Level, new: Version, schema: Schema, earlier: Iterable[Version], lenient: bool
+    ) -> Conflict | None:
+        """Does as `levels.check` for `new`, whose parsed form is `schema`. Raises ApiError.
+
+        The results are cached, so the writer repeats no comparison while it holds up other changes."""
+        if level is Level.NONE:
+            return None
+        cache = self._comparisons
+        own = (digest(schema.text), new.schema_type, new.references, level.backward, level.forward, lenient)
+        for old in earlier if level.transitive else islice(earlier, 1):
+            key = (own, context_of(old.subject), old.id)
+            found = cache.get(key)
+            if found is None:
+                conflict = self.compute(
+                    partial(check, level, schema, [(old.version, self.schema(old))], lenient=lenient)
+                )
+                found = [] if conflict is None else conflict.incompatibilities
+                if self._is_stored(old):
+                    cache.put(key, found, 1 + 10 * len(found))
+            if found:
+                return Conflict(old.version, self.schema(old), found)
+        return None
 
     def is_respelled(self, known: Version, other: Version) -> bool:
         """Returns whether two versions are the same schema, printed differently."""
@@ -90,7 +155,11 @@ class Parser:
     def forget(self, version: Version) -> None:
         """Another schema may take the place of this version, also in the references of others."""
         self._prints.pop((context_of(version.subject), version.id), None)
-        self._kept = Cache(KEPT_CHARACTERS_MAX)
+        self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)
+
+    def _is_stored(self, version: Version) -> bool:
+        """A version may be deleted while the lock is free, and its id may then be imported with another schema."""
+        return self._find(version.subject, version.version) is version
 
     def _dependencies(self, root: Version) -> list[Version]:
         """Returns the versions that a schema needs, each after those that it needs itself."""

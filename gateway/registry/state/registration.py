@@ -33,7 +33,7 @@ from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, check_subject, context_of
 from schemas import Schema
 from schemas.errors import shown
-from schemas.levels import Conflict, Level, check
+from schemas.levels import Conflict, Level
 from schemas.limits import MAX_INCOMPATIBILITIES
 
 SENTENCES_MAX: Final = 5
@@ -116,12 +116,9 @@ def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Ver
     group = draft.config.compatibility_group
     if group:
         earlier = (each for each in earlier if property_of(each.metadata, group) == property_of(new.metadata, group))
-    return check(
-        Level(level_named(draft.config.compatibility_level or "")),
-        draft.schema,
-        ((each.version, state.parser.schema(each)) for each in earlier),
-        lenient=(draft.config.compatibility_policy or "").upper() == "LENIENT",
-    )
+    level = Level(level_named(draft.config.compatibility_level or ""))
+    lenient = (draft.config.compatibility_policy or "").upper() == "LENIENT"
+    return state.parser.conflict(level, new, draft.schema, earlier, lenient)
 
 
 def _check_request(subject: str, request: RegisterSchemaRequest) -> None:

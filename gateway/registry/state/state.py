@@ -60,10 +60,13 @@ class State:
         return self.subjects.get(subject, {}).get(number)
 
     def newest_first(self, subject: str, with_deleted: bool = False) -> Iterator[Version]:
-        return (each for each in reversed(self.subjects.get(subject, {}).values()) if with_deleted or not each.deleted)
+        """Iterates over a copy, so the state may change meanwhile."""
+        versions = list(self.subjects.get(subject, {}).values())
+        return (each for each in reversed(versions) if with_deleted or not each.deleted)
 
     def latest(self, subject: str, with_deleted: bool = False) -> Version | None:
-        return next(self.newest_first(subject, with_deleted), None)
+        versions = reversed(self.subjects.get(subject, {}).values())
+        return next((each for each in versions if with_deleted or not each.deleted), None)
 
     def uses(self, context: str, id: int) -> dict[str, list[Version]]:
         """Returns the versions that have this id, by subject."""

@@ -180,7 +180,7 @@ Job = Callable[[Consumer], Any]
 
 
 def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Instance], Awaitable[Any]]:
-    """`prepare` reads the body, and returns the work for the consumer's thread."""
+    """`prepare` reads the body, and returns the consumer's job."""
 
     async def handle(request: Request, caller: Caller, instance: Instance) -> Any:
         response = await instance.do(prepare(await request.body()))

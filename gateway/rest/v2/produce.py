@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -10,9 +11,9 @@ import msgspec
 from client.producer import NewRecord, NoSuchPartitionError, Outcome, RecordMetadata
 from client.schemas.errors import SerializationError
 from client.schemas.registry import Definition
-from gateway.http.api import ApiError, Response, json_response
+from gateway.http.api import SMALL_BYTES, ApiError, Request, Response, decode_json, json_response
 from gateway.rest import errors
-from gateway.rest.callers import Body, Call
+from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.formats import (
     BINARY,
     FORMATS,
@@ -26,6 +27,7 @@ from gateway.rest.formats import (
 )
 from gateway.rest.subjects import SchemaSelector
 
+PATHS: Final = ("/topics/{topic}", "/topics/{topic}/partitions/{partition}")
 RECORDS_MAX: Final = 50_000
 _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
 """A failed record has one of these codes, or KAFKA_ERROR."""
@@ -70,11 +72,28 @@ class _Part(NamedTuple):
 _decoder: Final = msgspec.json.Decoder(_Record, strict=False)
 
 
-def _produce(call: Call) -> Response:
-    format, partition, body = _format(call), _partition(call), call.json(_Records)
+class _Converted(NamedTuple):
+    records: list[NewRecord]
+    key_schema_id: int | None
+    value_schema_id: int | None
+
+
+async def produce(callers: Callers, request: Request) -> Response:
+    caller, data, topic = await callers.of(request), await request.body(), request.names["topic"]
+    format, partition = _format(request), _partition(request)
+    convert = partial(_convert, caller, topic, format, partition, data)
+    if format not in SCHEMA_TYPES and len(data) <= SMALL_BYTES:
+        converted = convert()  # A thread would cost more than the work.
+    else:
+        converted = await caller.run(("convert", topic), convert, uses_registry=format in SCHEMA_TYPES)
+    return _response(converted, await caller.write(topic, converted.records))
+
+
+def _convert(caller: Caller, topic: str, format: str, partition: int | None, data: bytes) -> _Converted:
+    body = decode_json(data, _Records)
     given = _records(body)
-    keys = _part(call, format, "key", body.key_schema_id, body.key_schema)
-    values = _part(call, format, "value", body.value_schema_id, body.value_schema)
+    keys = _part(caller, topic, format, "key", body.key_schema_id, body.key_schema)
+    values = _part(caller, topic, format, "value", body.value_schema_id, body.value_schema)
     records = [
         NewRecord(
             keys.bytes_of(each.key, index),
@@ -83,27 +102,34 @@ def _produce(call: Call) -> Response:
         )
         for index, each in enumerate(given)
     ]
-    outcomes = call.caller.write(call.client, call.name("topic"), records)
+    return _Converted(records, keys.schema_id, values.schema_id)
+
+
+def _response(converted: _Converted, outcomes: list[Outcome]) -> Response:
     if all(isinstance(each, NoSuchPartitionError) for each in outcomes):
         raise ApiError(errors.PARTITION_NOT_FOUND, str(outcomes[0]))
     offsets = list(map(_offset, outcomes))
     refused = (
         each.error_code // 100 for each in offsets if each.error_code in (errors.NOT_LOGGED_IN, errors.FORBIDDEN)
     )
-    response = {"offsets": offsets, "key_schema_id": keys.schema_id, "value_schema_id": values.schema_id}
+    response = {
+        "offsets": offsets,
+        "key_schema_id": converted.key_schema_id,
+        "value_schema_id": converted.value_schema_id,
+    }
     return json_response(response, next(refused, 200))
 
 
-def _format(call: Call) -> str:
-    format = format_of(call.request.header("content-type"))
+def _format(request: Request) -> str:
+    format = format_of(request.header("content-type"))
     if format is None:
         known = content_type_of(f"{{{','.join(FORMATS)}}}")
         raise ApiError(errors.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must name the format of the records: {known}")
     return format
 
 
-def _partition(call: Call) -> int | None:
-    text = call.request.names.get("partition")
+def _partition(request: Request) -> int | None:
+    text = request.names.get("partition")
     if text is not None and not (text.isascii() and text.isdigit() and len(text) <= 10):
         raise ApiError(errors.PARTITION_NOT_FOUND, "Partition not found.")
     return None if text is None else int(text)
@@ -129,16 +155,16 @@ def _records(body: _Records) -> list[_Record]:
     return records
 
 
-def _part(call: Call, format: str, name: str, schema_id: int | None, schema: str | None) -> _Part:
+def _part(caller: Caller, topic: str, format: str, name: str, schema_id: int | None, schema: str | None) -> _Part:
     if format == BINARY:
         return _Part(name, from_base64, advice=f" (for JSON, send Content-Type: {content_type_of(PLAIN_JSON)})")
     if format == PLAIN_JSON:
         return _Part(name, compact)
     if schema_id is None and schema is None:
         return _Part(name, lambda data: _refuse_without_schema(name))
-    subjects = call.caller.subjects
+    subjects = caller.subjects
     definition = None if schema is None or schema_id is not None else Definition(schema, SCHEMA_TYPES[format])
-    chosen = subjects.chosen(SchemaSelector(call.name("topic"), name, schema_id, definition))
+    chosen = subjects.chosen(SchemaSelector(topic, name, schema_id, definition))
     return _Part(name, lambda data: subjects.serde.encode(bytes(data), chosen.target), chosen.id)
 
 
@@ -152,9 +178,3 @@ def _offset(outcome: Outcome) -> _Offset:
         return _Offset(outcome.partition, outcome.offset)
     error = errors.to_api_error(outcome)
     return _Offset(None, None, error.code if error.code in _OF_RECORDS else errors.KAFKA_ERROR, str(error))
-
-
-CALLS: Final = (
-    ("POST", "/topics/{topic}", _produce),
-    ("POST", "/topics/{topic}/partitions/{partition}", _produce),
-)

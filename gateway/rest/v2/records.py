@@ -3,11 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import time
 from collections.abc import Callable
-from typing import Final
+from concurrent.futures import Future
+from contextlib import ExitStack, suppress
+from typing import Final, NamedTuple
 
 import msgspec
 
+from client.connection import Connection
+from client.consumer.consumer import Consumer
+from client.consumer.fetch_buffer import PollResult
+from client.reader import PAUSE_S
 from client.schemas.errors import SerializationError
 from client.schemas.wire import Headers, Source
 from gateway.http.api import ApiError, Request, Response
@@ -19,6 +27,8 @@ from protocol.ids import TopicPartition
 from protocol.records.record import Record
 
 TIMEOUT_MAX_MS: Final = 30_000
+TIMER_S: Final = 0.002
+"""The event loop's timers may fire this much too early."""
 
 
 class _ConsumerRecord(msgspec.Struct, gc=False):
@@ -40,8 +50,7 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
     await request.body()
     try:
         async with asyncio.timeout(timeout_s + JOINING_S), instance.turn:
-            job = instance.submit(lambda consumer: consumer.poll(convert, timeout_s, reading.min_bytes, max_bytes))
-            result = await asyncio.wrap_future(job)
+            result = await _poll(instance, convert, time.monotonic() + timeout_s, max_bytes)
             if not await request.is_abandoned():
                 instance.submit(lambda consumer: consumer.advance(result))
                 items = result.items
@@ -49,6 +58,53 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
         if instance.consumer.last_error is not None:
             raise instance.consumer.last_error from None
     return Response(200, b"[%b]" % b",".join(items), content_type_of(reading.format))
+
+
+class _Wait(NamedTuple):
+    """The events after which an empty poll is repeated."""
+
+    connections: list[Connection]
+    seconds: float
+    changed: Future[None]
+
+
+async def _poll(
+    instance: Instance, convert: Callable[[TopicPartition, Record], bytes], deadline_s: float, max_bytes: int
+) -> PollResult[bytes]:
+    """Waits for the first record on the event loop, so that idle consumers need no threads."""
+
+    def poll(consumer: Consumer) -> PollResult[bytes] | _Wait:
+        timeout_s = max(deadline_s - time.monotonic(), 0.0)
+        result = consumer.poll(convert, timeout_s, instance.reading.min_bytes, max_bytes)
+        if result.items or not timeout_s:
+            return result
+        consumer.advance(result)  # It may have passed markers and aborted records.
+        connections, wait_s = consumer.waiting_for()
+        return _Wait(connections, 0.0 if result.ends else wait_s, instance.watch())
+
+    while isinstance(found := await asyncio.wrap_future(instance.submit(poll)), _Wait):
+        await _await_event(found, min(found.seconds, deadline_s - time.monotonic() + TIMER_S))
+    return found
+
+
+async def _await_event(wait: _Wait, timeout_s: float) -> None:
+    loop, event = asyncio.get_running_loop(), asyncio.Event()
+    changed = asyncio.wrap_future(wait.changed)
+    changed.add_done_callback(lambda _: event.set())
+    with ExitStack() as stack:
+        stack.callback(changed.cancel)
+        try:
+            for connection in wait.connections:
+                descriptor = os.dup(connection.fileno())  # The consumer may close its own meanwhile.
+                stack.callback(os.close, descriptor)
+                loop.add_reader(descriptor, event.set)
+                stack.callback(loop.remove_reader, descriptor)
+        except OSError:
+            await asyncio.sleep(min(timeout_s, PAUSE_S))
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await event.wait()
 
 
 def _check_accepted(request: Request, format: str) -> None:

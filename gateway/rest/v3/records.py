@@ -12,7 +12,6 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
-from starlette.concurrency import run_in_threadpool
 
 from client.errors import ClientError
 from client.producer import NewRecord, Outcome, RecordMetadata
@@ -72,7 +71,7 @@ class _Converted(NamedTuple):
 async def produce(callers: Callers, request: Request) -> Response:
     caller = await callers.of(request)
     stream = _Stream(caller, request.names["cluster"], request.names["topic"])
-    await run_in_threadpool(stream.check)
+    await caller.run("cluster id", stream.check)
     pieces = request.pieces()
     # `Expect: 100-continue` can only be granted before the response begins.
     async for first in pieces:
@@ -91,7 +90,7 @@ async def _answers(
             objects, failure = _split(splitter, piece)
             for start in range(0, len(objects), TOGETHER_MAX):
                 stream.caller = await callers.of(request)  # A login may end before the stream does.
-                yield await run_in_threadpool(stream.write, objects[start : start + TOGETHER_MAX])
+                yield await stream.write(objects[start : start + TOGETHER_MAX])
             if failure is not None:
                 raise failure
             request.hold(splitter.held_bytes)
@@ -113,24 +112,30 @@ def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | No
     return objects, None
 
 
-class _Stream:
-    """Its methods block."""
+class _NeedsRegistryError(Exception):
+    """A record has a schema, so the registry's threads must convert it."""
 
+
+class _Stream:
     def __init__(self, caller: Caller, cluster: str, topic: str) -> None:
         self.caller = caller
         self._cluster = cluster
         self._topic = topic
         self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
         """For the records that are written together, so that a failure is waited for once."""
+        self._uses_registry = False
 
     def check(self) -> None:
         with self.caller.client() as client:
             check_cluster(client, self._cluster)
 
-    def write(self, objects: Sequence[bytes]) -> bytes:
+    async def write(self, objects: Sequence[bytes]) -> bytes:
         self._chosen.clear()
-        converted = list(map(self._convert, objects))
-        outcomes = self._outcomes([each.record for each in converted if isinstance(each, _Converted)])
+        try:
+            converted = await self._convert_all(objects, uses_registry=False)
+        except _NeedsRegistryError:
+            converted = await self._convert_all(objects, uses_registry=True)
+        outcomes = await self._outcomes([each.record for each in converted if isinstance(each, _Converted)])
         return _lines(
             [
                 self._answer(each, next(outcomes)) if isinstance(each, _Converted) else _failure(each)
@@ -138,10 +143,19 @@ class _Stream:
             ]
         )
 
-    def _outcomes(self, records: list[NewRecord]) -> Iterator[Outcome]:
+    async def _convert_all(
+        self, objects: Sequence[bytes], *, uses_registry: bool
+    ) -> Sequence[_Converted | ApiError | ClientError]:
+        self._uses_registry = uses_registry
         try:
-            with self.caller.client() as client:
-                return iter(self.caller.write(client, self._topic, records) if records else ())
+            key = ("convert", self._topic)
+            return await self.caller.run(key, lambda: list(map(self._convert, objects)), uses_registry=uses_registry)
+        except ClientError as error:
+            return [error] * len(objects)
+
+    async def _outcomes(self, records: list[NewRecord]) -> Iterator[Outcome]:
+        try:
+            return iter(await self.caller.write(self._topic, records) if records else ())
         except ClientError as error:
             return iter([error] * len(records))
 
@@ -185,6 +199,8 @@ class _Stream:
         return data
 
     def _choose(self, choice: SchemaSelector) -> ResolvedSchema:
+        if not self._uses_registry:
+            raise _NeedsRegistryError
         if choice not in self._chosen:
             try:
                 self._chosen[choice] = self.caller.subjects.chosen(choice)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -11,23 +12,27 @@ import pytest
 
 from client.addresses import Address
 from client.client import Client
+from client.errors import ThrottledError
 from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
 from client.reader import FetchConfig, Reader
 from commands.clusters.main import main
 from commands.kafka.main import main as kafka_main
+from gateway.http.clients import AGE_S, ClientPool
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import Message
 from tests.unit.client.scripted_broker import ScriptedBroker
 
 FETCH, LIST_OFFSETS, METADATA, FIND_COORDINATOR = 1, 2, 3, 10
-APIS = {FETCH: 12, LIST_OFFSETS: 5, METADATA: 9, FIND_COORDINATOR: 3}
+OFFSET_FOR_LEADER_EPOCH = 23
+APIS = {FETCH: 12, LIST_OFFSETS: 5, METADATA: 9, FIND_COORDINATOR: 3, OFFSET_FOR_LEADER_EPOCH: 4}
 A, B = TopicPartition("t", 0), TopicPartition("t", 1)
 ENDLESS_S = 20.0
 """A test that waits for so long has failed."""
@@ -40,6 +45,9 @@ class Cluster:
         self.leaders = {A: 1, B: 2}
         self.starts = {A: 0, B: 0}
         self.values: dict[TopicPartition, list[bytes]] = {A: [b"a", b"b"], B: [b"c"]}
+        self.epoch = 0
+        self.end_of_first_epoch = 0
+        self.throttle_ms = 0
         self.preferred = -1
         """The follower that the leaders send a reader to."""
         self.brokers = {number: ScriptedBroker(APIS, self._answers_of(number)) for number in (1, 2)}
@@ -61,6 +69,10 @@ class Cluster:
                     return self._offsets(request)
                 case FetchRequest():
                     return self._fetched(request, broker)
+                case OffsetForLeaderEpochRequest():
+                    make = OffsetForLeaderEpochResponse
+                    end = make.EpochEndOffset(leader_epoch=0, end_offset=self.end_of_first_epoch)
+                    return make(topics=[make.OffsetForLeaderTopicResult(topic="t", partitions=[end])])
             raise AssertionError(request)
 
         return answer
@@ -69,12 +81,15 @@ class Cluster:
         make = MetadataResponse.MetadataResponseBroker
         names = [each.name for each in request.topics] if request.topics is not None else ["t"]
         partitions = [
-            MetadataResponse.MetadataResponsePartition(partition_index=each.partition, leader_id=leader)
+            MetadataResponse.MetadataResponsePartition(
+                partition_index=each.partition, leader_id=leader, leader_epoch=self.epoch
+            )
             for each, leader in self.leaders.items()
         ]
         return MetadataResponse(
             brokers=[make(node_id=id, host="127.0.0.1", port=each.port) for id, each in self.brokers.items()],
             controller_id=1,
+            throttle_time_ms=self.throttle_ms,
             topics=[
                 MetadataResponse.MetadataResponseTopic(name=name, partitions=partitions)
                 if name == "t"
@@ -107,7 +122,9 @@ class Cluster:
         answer = FetchResponse.PartitionData(partition_index=asked.partition)
         start, values = self.starts[where], self.values[where]
         answer.high_watermark = start + len(values)
-        if broker not in (self.leaders[where], self.preferred):
+        if asked.current_leader_epoch < self.epoch:
+            answer.error_code = ErrorCode.FENCED_LEADER_EPOCH
+        elif broker not in (self.leaders[where], self.preferred):
             answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
         elif rack and broker != self.preferred:
             answer.preferred_read_replica = self.preferred
@@ -115,7 +132,7 @@ class Cluster:
             answer.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
         else:
             answer.records = b"".join(
-                build_batch([Record(offset, 0, None, values[offset - start])])
+                build_batch([Record(offset, 0, None, values[offset - start])], partition_leader_epoch=self.epoch)
                 for offset in range(asked.fetch_offset, answer.high_watermark)
             )
         return answer
@@ -153,6 +170,61 @@ def test_each_partition_comes_from_its_leader_also_when_that_changes(cluster: Cl
         cluster.values[B].append(b"too")
         assert values(read(reader, lambda found: len(values(found)) == 2)) == [b"later", b"too"]
         reader.close()
+
+
+def test_records_that_replace_a_truncated_end_are_not_skipped(cluster):
+    with Client([cluster.address]) as client:
+        reader = Reader(client)
+        reader.add({A: 0})
+        read(reader, lambda found: any(each.is_at_end for each in found))
+        cluster.end_of_first_epoch, cluster.epoch = 1, 1
+        cluster.values[A] = [b"a", b"new", b"newer"]
+        found = read(reader, lambda found: b"newer" in values(found))
+        reader.close()
+    assert values(found) == [b"new", b"newer"]
+    assert [each.start for each in found if each.is_truncated] == [1]
+
+
+def test_a_seek_does_not_wait_for_a_long_fetch(cluster):
+    gate, answer = threading.Event(), cluster.brokers[1].answer
+
+    def hold_long_fetches(request):
+        if isinstance(request, FetchRequest) and request.max_wait_ms > 10:
+            gate.wait()
+        return answer(request)
+
+    cluster.brokers[1].answer = hold_long_fetches
+    with Client([cluster.address]) as client:
+        reader = Reader(client, FetchConfig(10, idle_wait_ms=60_000), on_error=pytest.fail)
+        reader.add({A: 2})
+        read(reader, bool)
+        reader.add({A: 1})
+        assert values(read(reader, bool)) == [b"b"]
+        gate.set()
+        reader.close()
+
+
+def test_a_client_waits_out_a_throttle_time_or_says_that_it_is_too_long(cluster):
+    waits = []
+    with Client([cluster.address], clock=lambda: 0.0, sleep=waits.append) as client:
+        for cluster.throttle_ms in (40_000, 70_000):
+            client.retry(client.fresh_view)
+        with pytest.raises(ThrottledError, match=r"throttles this client for 70\.0 s"):
+            client.retry(client.fresh_view)
+    assert (waits, len(cluster.brokers[1].seen)) == ([40], 2)
+
+
+def test_a_client_and_its_successor_in_a_pool_outlive_the_bootstrap_server(cluster):
+    now = 0.0
+    pool = ClientPool(lambda: Client([cluster.address]), lambda: now)
+    with pool.lend() as first:
+        first.view()
+        cluster.brokers[1].answer = lambda request: None
+        assert first.fresh_view().nodes.keys() == {1, 2}
+    now = AGE_S
+    with pool.lend() as second:
+        assert second is not first and second.view().nodes.keys() == {1, 2}
+    pool.close()
 
 
 def test_errors_that_do_not_pass_are_told_once(cluster: Cluster) -> None:

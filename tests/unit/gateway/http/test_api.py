@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from client.errors import RefusedError, UnreachableError
-from gateway.http.api import NO_CONTENT, Api, ApiError, Request, Response, Routes
+from gateway.http.api import HELD_BYTES_MAX, NO_CONTENT, SMALL_BYTES, Api, ApiError, Request, Response, Routes
 from protocol.errors import ErrorCode
 from tests.support.asgi import ask
 
@@ -127,3 +127,12 @@ def test_a_bad_body_is_refused_with_the_cause(address: str, body: bytes, status:
     got, error = answer(address, "POST", body, content_length="")
     assert got == status
     assert words in error["message"]
+
+
+def test_large_bodies_in_progress_do_not_lock_out_small_ones():
+    async def size(request):
+        return len(await request.body())
+
+    api = Api(size)
+    api.held_bytes = HELD_BYTES_MAX
+    assert [ask(api, "/", "POST", body=bytes(count)).status for count in (SMALL_BYTES, SMALL_BYTES + 1)] == [200, 503]

@@ -101,3 +101,19 @@ def test_an_api_serves_programs_and_the_sites_that_are_named(headers: dict[str, 
 
 def test_an_api_for_other_machines_has_any_name() -> None:
     assert ask(ApiGuard(PlainTextResponse(""), None), "/", headers={"host": "schemas.example.org"}).status == 200
+
+
+def test_web_pages_may_use_only_the_allowed_methods_and_headers():
+    guard, page = (
+        ApiGuard(PlainTextResponse(""), None, "*", "get, HEAD", "authorization"),
+        {"origin": "http://a.example"},
+    )
+
+    def preflight(method, header):
+        wish = {"access-control-request-method": method, "access-control-request-headers": header}
+        return ask(guard, "/", "OPTIONS", page | wish).status
+
+    assert [preflight("GET", "authorization"), preflight("DELETE", "authorization")] == [200, 400]
+    assert preflight("GET", "x-other") == 400
+    assert [ask(guard, "/", "GET", page).status, ask(guard, "/", "POST", page).status] == [200, 403]
+    assert ask(guard, "/", "POST").status == 200

@@ -1,0 +1,94 @@
+"""Detects that a log was truncated below a reader's position, as after an unclean leader election (KIP-320).
+
+Without this a reader would skip the records that the new leader has written at offsets that it has already passed.
+Counterparts: OffsetsForLeaderEpochClient, SubscriptionState.maybeCompleteValidation, Metadata.updateLatestMetadata.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from client.client import Client
+from client.errors import RefusedError, UnsupportedApiError
+from client.fetched import NO_EPOCH
+from client.offsets import CLIENT, UNKNOWN
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition, Uuid, by_topic
+from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
+
+
+class LeaderEpochs:
+    def __init__(self) -> None:
+        self._leaders: dict[TopicPartition, tuple[Uuid, int]] = {}
+        """The topic id and the newest leader epoch in the metadata."""
+        self._positions: dict[TopicPartition, int] = {}
+        """The epoch of the last record before each position."""
+        self._validated: dict[TopicPartition, int] = {}
+        """The epoch of the leader that has confirmed each position."""
+
+    def of_leader(self, partition: TopicPartition) -> int:
+        known = self._leaders.get(partition)
+        return NO_EPOCH if known is None else known[1]
+
+    def update_leader(self, partition: TopicPartition, topic_id: Uuid, epoch: int) -> bool:
+        """Returns False for metadata that is older than an earlier response. A new topic's epochs begin again."""
+        known_id, known_epoch = self._leaders.get(partition, (topic_id, NO_EPOCH))
+        if known_id != topic_id:
+            self.seek(partition, NO_EPOCH)
+        elif any(topic_id) and NO_EPOCH < epoch < known_epoch:
+            return False
+        self._leaders[partition] = (topic_id, epoch)
+        return True
+
+    def seek(self, partition: TopicPartition, epoch: int) -> None:
+        """Notes a position that no leader has confirmed."""
+        self._positions[partition] = epoch
+        self._validated.pop(partition, None)
+
+    def advance(self, partition: TopicPartition, epoch: int) -> None:
+        """Notes a position that the current leader has served."""
+        self._positions[partition], self._validated[partition] = epoch, self.of_leader(partition)
+
+    def needs_validation(self, partition: TopicPartition) -> bool:
+        leader = self.of_leader(partition)
+        return NO_EPOCH < self._positions.get(partition, NO_EPOCH) < leader != self._validated.get(partition)
+
+    def validate(
+        self, client: Client, leader: int, partitions: Collection[TopicPartition]
+    ) -> dict[TopicPartition, int]:
+        """Returns the offset at which each position's epoch ends in the leader's log, or UNKNOWN.
+
+        Partitions with a retriable error are left out. Raises ClientError."""
+        try:
+            response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)
+        except UnsupportedApiError:
+            ends = dict.fromkeys(partitions, UNKNOWN)  # Before version 3, only brokers may ask.
+        else:
+            # The next fetch reports an error that is not retriable.
+            ends = {
+                TopicPartition(topic.topic, each.partition): UNKNOWN if each.error_code else each.end_offset
+                for topic in response.topics
+                for each in topic.partitions
+                if not RefusedError(each.error_code).is_retriable
+                and each.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            }
+        self._validated |= {partition: self.of_leader(partition) for partition in ends}
+        return ends
+
+    def _request(self, partitions: Collection[TopicPartition]) -> OffsetForLeaderEpochRequest:
+        make = OffsetForLeaderEpochRequest
+        topics = [
+            make.OffsetForLeaderTopic(
+                topic=topic,
+                partitions=[
+                    make.OffsetForLeaderPartition(
+                        partition=number,
+                        current_leader_epoch=self.of_leader(TopicPartition(topic, number)),
+                        leader_epoch=self._positions[TopicPartition(topic, number)],
+                    )
+                    for number in numbers
+                ],
+            )
+            for topic, numbers in by_topic(partitions).items()
+        ]
+        return make(replica_id=CLIENT, topics=topics)

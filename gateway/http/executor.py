@@ -1,0 +1,82 @@
+"""Runs blocking work on threads, so that one slow user, topic or subject cannot take them all.
+
+Each key has a limit of concurrent work. Further work with that key waits on the event loop, without a thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
+from typing import Final, TypeVar
+
+from client.errors import UnreachableError
+
+T = TypeVar("T")
+
+WAIT_S: Final = 10.0
+
+
+class BusyError(UnreachableError):
+    """The work has not begun, because other work with its key has taken too long."""
+
+
+class _Limit(asyncio.Semaphore):
+    users = 0
+
+
+class KeyedExecutor:
+    """For use on one event loop."""
+
+    def __init__(self, name: str, threads_max: int, per_key: int, wait_s: float = WAIT_S) -> None:
+        self._threads = ThreadPoolExecutor(threads_max, name)
+        self._per_key = per_key
+        self._per_user = max(threads_max // 4, per_key)
+        self._wait_s = wait_s
+        self._limits: dict[Hashable, _Limit] = {}
+
+    async def run(self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
+        """A `user` has keys of its own, and a quarter of the threads at most. Raises BusyError, too."""
+        return await self.admit(key, lambda: self.on_thread(work), user)
+
+    async def admit(self, key: Hashable, work: Callable[[], Awaitable[T]], user: str = "") -> T:
+        """Does as `run` for work that begins on the event loop, and may call `on_thread`."""
+        own = await self._acquire((user, key), self._per_key)
+        try:
+            if not user:
+                return await work()
+            shared = await self._acquire(user, self._per_user)
+            try:
+                return await work()
+            finally:
+                self._release(user, shared)
+        finally:
+            self._release((user, key), own)
+
+    def close(self) -> None:
+        self._threads.shutdown(wait=False)
+
+    def on_thread(self, work: Callable[[], T]) -> asyncio.Future[T]:
+        return asyncio.wrap_future(self._threads.submit(copy_context().run, work))
+
+    async def _acquire(self, key: Hashable, count: int) -> _Limit:
+        limit = self._limits.get(key) or self._limits.setdefault(key, _Limit(count))
+        limit.users += 1
+        try:
+            await (asyncio.wait_for(limit.acquire(), self._wait_s) if limit.locked() else limit.acquire())
+        except BaseException as error:
+            self._leave(key, limit)
+            if isinstance(error, TimeoutError):
+                raise BusyError(f"{count} similar requests are still in progress: try again in a moment") from None
+            raise
+        return limit
+
+    def _release(self, key: Hashable, limit: _Limit) -> None:
+        limit.release()
+        self._leave(key, limit)
+
+    def _leave(self, key: Hashable, limit: _Limit) -> None:
+        limit.users -= 1
+        if not limit.users:
+            del self._limits[key]

@@ -1,0 +1,68 @@
+"""Threads that the consumers share. There are only as many as are blocked at a time."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+IDLE_S: Final = 5.0
+"""A thread ends after this long without work."""
+DELAY_S: Final = 0.1
+"""More threads start once background work has waited this long."""
+
+
+class Workers:
+    """Thread-safe. The caller limits the work, and the work handles its own errors."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._lock = threading.Lock()
+        self._waiting: deque[tuple[float, Callable[[], None]]] = deque()
+        self._idle: list[threading.Condition] = []
+        """The thread that worked last is woken first, so that surplus threads end."""
+        self._count = 0
+
+    def submit(self, work: Callable[[], None]) -> None:
+        """Starts the work at once."""
+        with self._lock:
+            self._waiting.appendleft((time.monotonic(), work))
+            self._add_worker()
+
+    def submit_background(self, works: list[Callable[[], None]]) -> None:
+        """Queues work that is usually short for one thread. Call it periodically, also with an empty list: it doubles
+        the working threads while work is overdue."""
+        now_s = time.monotonic()
+        with self._lock:
+            self._waiting.extend((now_s, work) for work in works)
+            if not self._waiting:
+                return
+            busy = self._count - len(self._idle)
+            if not busy or now_s - self._waiting[0][0] >= DELAY_S:
+                for _ in range(min(max(busy, 1), len(self._waiting))):
+                    self._add_worker()
+
+    def _add_worker(self) -> None:
+        if self._idle:
+            self._idle.pop().notify()
+        else:
+            threading.Thread(target=self._run, name=self._name, daemon=True).start()
+            self._count += 1
+
+    def _run(self) -> None:
+        woken = threading.Condition(self._lock)
+        while (work := self._take(woken)) is not None:
+            work()
+
+    def _take(self, woken: threading.Condition) -> Callable[[], None] | None:
+        with self._lock:
+            while not self._waiting:
+                self._idle.append(woken)
+                woken.wait(IDLE_S)
+                if woken in self._idle:
+                    self._idle.remove(woken)
+                    self._count -= 1
+                    return None
+            return self._waiting.popleft()[1]

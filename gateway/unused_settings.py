@@ -1,0 +1,52 @@
+"""Finds the settings of a registry or a REST proxy that have no effect, so that a warning can name them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import Final
+
+from client.credentials.keys import SASL_KEYS, STORE_KEYS, SYSTEM_STORE_KEYS
+from client.credentials.outgoing import OVER_SASL, OVER_TLS
+from client.schemas import access
+from client.settings import KEYS as CLIENT_KEYS
+from client.settings import REGISTRY_URL
+from config.services import REGISTRY, ServiceSpec
+
+OF_COMMAND: Final = (
+    *("listeners", "port", "bootstrap.servers", "kafkastore.connection.url", "zookeeper.connect"),
+    *("inter.instance.protocol", "schema.registry.inter.instance.protocol"),
+)
+"""`barnabas registry` and `barnabas rest` read these, and a node ignores them."""
+_OF_HTTP: Final = (
+    *("host.name", "advertised.listeners", "authentication.method"),
+    *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
+)
+_OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")
+_INHERITS: Final = re.compile(r"SASL_\w*INHERIT", re.IGNORECASE)
+
+
+def unused_settings(
+    api: ServiceSpec, properties: Mapping[str, str], own: Collection[str], *, has_https: bool, is_on_node: bool
+) -> list[str]:
+    """`own` are the keys of the service itself. One that ends with a dot is a prefix."""
+    used = {*own, *_OF_HTTP, *(_OF_HTTPS if has_https else ()), *(() if is_on_node else OF_COMMAND)}
+    used |= {api.client + key for key in _client_keys(api, properties)}
+    if api is not REGISTRY:
+        used -= {key for key in OF_COMMAND if "inter.instance" in key}
+        if not properties.get(REGISTRY_URL, "").strip():
+            used -= set(access.KEYS) - {REGISTRY_URL}
+        elif any(_INHERITS.fullmatch(text.strip()) for text in properties.values()):
+            used |= set(SASL_KEYS)
+    prefixes = tuple(key for key in used if key.endswith("."))
+    return sorted(key for key in properties if key not in used and not key.startswith(prefixes))
+
+
+def _client_keys(api: ServiceSpec, properties: Mapping[str, str]) -> Iterator[str]:
+    yield from ("bootstrap.servers", "security.protocol", *SYSTEM_STORE_KEYS)
+    # A registry has its own timeouts, which its election depends on.
+    yield from ("socket.connection.setup.timeout.ms", "retry.backoff.max.ms") if api is REGISTRY else CLIENT_KEYS
+    if api.protocol(properties) in OVER_TLS:
+        yield from STORE_KEYS
+    if api.protocol(properties) in OVER_SASL:
+        yield from SASL_KEYS
