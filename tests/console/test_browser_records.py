@@ -40,7 +40,12 @@ TRACE = "java.lang.IllegalStateException: no stock\n\tat com.example.shop.Wareho
 def node(tmp_path_factory):
     client_port, controller_port = free_ports(2)
     listeners = f"PLAINTEXT://127.0.0.1:{client_port},CONTROLLER://127.0.0.1:{controller_port}"
-    settings = {"listeners": listeners, "log.retention.ms": "-1", "group.initial.rebalance.delay.ms": "0"}
+    settings = {
+        "listeners": listeners,
+        "log.retention.ms": "-1",
+        "group.initial.rebalance.delay.ms": "0",
+        "log.cleaner.backoff.ms": "200",
+    }
     with running_node(tmp_path_factory.mktemp("node"), settings) as running:
         yield running
 
@@ -236,8 +241,21 @@ def test_aborted_records_are_marked_and_counts_are_upper_bounds(page, fill, node
     assert downloaded_values(page, "Committed only") == ["a"]
     page.locator(ROWS).nth(1).click()
     expect(page.locator(".record .facts")).to_contain_text("aborted")
+    assert "ledger" in visit(page, "/topics/__transaction_state?q=transactionalId%3Dledger&by=field&in=key")
+    expect(page.locator(KEYS).first).to_contain_text('"transactionalId":"ledger"')
     visit(page, "/topics?q=ledger")
     expect(page.locator("#list td").nth(1)).to_have_text("≤ 5")
+
+
+def test_a_compacted_topic_is_read_across_its_gaps(page, fill, client):
+    settings = {"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01"}
+    old = [{"key": "a" if each else "b", "value": str(each), "timestamp": 1000} for each in range(1000)]
+    fill("state", old, 1, **settings)
+    fill("state", [{"key": "c", "value": "last"}])
+    wait_until(lambda: len(page.request.get("/topics/state/download").text().splitlines()) == 3)
+    visit(page, "/topics/state")
+    expect(page.locator(VALUES)).to_have_text(["last", "999", "0"])
+    expect(page.locator("#facts")).to_contain_text("up to 1,001 records")
 
 
 # Formats.

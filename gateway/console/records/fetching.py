@@ -50,6 +50,8 @@ class PartitionFetcher:
             if time.monotonic() > until_s:
                 raise UnreachableError(self._last_error or f"{self._topic} has not been read for {TIMEOUT_S:g} s")
         for each in fetched:
+            if each.is_truncated:
+                raise ClientError(f"A new leader has truncated {each.partition} to offset {each.start}: read it again")
             if each.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
                 raise RefusedError(each.error_code, None, "read", topic=self._topic)
         return fetched
