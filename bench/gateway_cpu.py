@@ -2,7 +2,8 @@
 
     python -m bench.gateway_cpu [--only produce|consumers|registration] [--rounds N]
 
-produce       One connection sends one JSON record per request, each after the last response, 2,000 per round.
+produce       One connection, then eight, send one JSON record per request, each after the last response. A round has
+              2,000 requests.
 consumers     1,000 consumers in 100 groups subscribe to an empty topic with 10 partitions. They first get no requests,
               and then each has a request for records waiting, with a timeout of 30 s. A round is 10 s. At the end each
               must get one record.
@@ -17,6 +18,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import json
+import math
 import re
 import sys
 import tempfile
@@ -29,7 +31,7 @@ from typing import Any, Final
 import psutil
 import uvloop
 
-from bench.registry import say
+from bench.registry import responses_to, say
 from bench.results import median_and_spread
 from client.addresses import parse_addresses
 from client.client import Client
@@ -44,6 +46,7 @@ from tests.support.ports import free_ports
 from tests.support.registry import ask
 
 REQUESTS: Final = 2000
+CONNECTIONS: Final = (1, 8)
 GROUPS: Final = 100
 MEMBERS: Final = 10
 ROUND_S: Final = 10.0
@@ -71,15 +74,19 @@ def cpu_s(process: psutil.Process, work: Callable[[], object]) -> float:
 def produce(proxy: Proxy, gateway: psutil.Process, rounds: int) -> None:
     path = f"/topics/{proxy.topic('orders')}"
     body = json.dumps({"records": [{"key": "alice", "value": {"total": 12}}]}).encode()
-    with closing(proxy.connect()) as connection:
+    head = f"POST {path} HTTP/1.1\r\nhost: 127.0.0.1\r\naccept: */*\r\ncontent-type: {content_type_of('json')}\r\n"
+    request = f"{head}content-length: {len(body)}\r\n\r\n".encode() + body
 
-        def send() -> None:
-            for _ in range(REQUESTS):
-                connection.request("POST", path, body, {"content-type": content_type_of("json")})
-                assert b'"error":null' in connection.getresponse().read()
+    async def send(count: int) -> None:
+        shares = (responses_to(proxy.url, [request] * (REQUESTS // count), math.inf) for _ in range(count))
+        assert all(b'"error":null' in each for share in await asyncio.gather(*shares) for each in share)
 
-        _, *measured = (cpu_s(gateway, send) * 1000 / REQUESTS for _ in range(rounds + 1))
-    say(f"ms of CPU time per produce: {median_and_spread(measured)}")
+    def measure(count: int) -> float:
+        return cpu_s(gateway, lambda: uvloop.run(send(count))) * 1000 / REQUESTS
+
+    for count in CONNECTIONS:
+        _, *measured = (measure(count) for _ in range(rounds + 1))
+        say(f"ms of CPU time per produce, connections: {count}: {median_and_spread(measured)}")
 
 
 def consumers(proxy: Proxy, gateway: psutil.Process, rounds: int) -> None:

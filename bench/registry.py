@@ -74,7 +74,7 @@ def _request(method: str, path: str, body: object = None) -> bytes:
     )
 
 
-async def _answers(url: str, requests: Iterable[bytes], until_s: float) -> list[bytes]:
+async def responses_to(url: str, requests: Iterable[bytes], until_s: float) -> list[bytes]:
     place = urlsplit(url)
     reader, writer = await asyncio.open_connection(place.hostname, place.port)
     answers = []
@@ -94,7 +94,7 @@ def load(url: str, shares: Sequence[Iterable[bytes]]) -> tuple[float, list[bytes
 
     async def run() -> tuple[float, list[bytes]]:
         began_s = time.perf_counter()
-        answered = await asyncio.gather(*(_answers(url, share, began_s + ROUND_S) for share in shares))
+        answered = await asyncio.gather(*(responses_to(url, share, began_s + ROUND_S) for share in shares))
         answers = [each for share in answered for each in share]
         return len(answers) / (time.perf_counter() - began_s), answers
 

@@ -208,12 +208,16 @@ class Producer:
         return known
 
     def _distribute(self, call: _Call, known: dict[int, int | None]) -> None:
-        sticky = random.choice([number for number, leader in known.items() if leader is not None] or [0])
+        sticky: int | None = None
         indexes: dict[int, list[int]] = {}
         for index, record in enumerate(call.records):
             partition = record.partition
-            if partition is None:
-                partition = sticky if record.key is None else partition_for_key(record.key, len(known))
+            if partition is None and record.key is not None:
+                partition = partition_for_key(record.key, len(known))
+            elif partition is None:
+                if sticky is None:
+                    sticky = random.choice([number for number, leader in known.items() if leader is not None] or [0])
+                partition = sticky
             if partition in known:
                 indexes.setdefault(partition, []).append(index)
             else:

@@ -18,7 +18,7 @@ from uvicorn.config import Config
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from gateway.http.api import SMALL_BYTES
+from gateway.http.api import SMALL_BYTES, WHOLE_BODY
 
 HEAD_BYTES_MAX: Final = 8 << 10
 _START: Final = re.compile(rb"(GET|POST|PUT|DELETE) (/[!-~]*) HTTP/1\.1\r\n")
@@ -58,7 +58,7 @@ def _parse_head(data: bytes) -> _Head | None:
 
 
 class FastPathProtocol(asyncio.Protocol):
-    """One connection. uvicorn creates it as it does its own protocols."""
+    """One connection to an `Api`, which takes the body from the scope. uvicorn creates it like its own protocols."""
 
     _transport: asyncio.Transport
 
@@ -71,12 +71,11 @@ class FastPathProtocol(asyncio.Protocol):
         self._head: _Head | None = None
         self._task: asyncio.Task[None] | None = None
         self._idle_timer: asyncio.TimerHandle | None = None
+        self._used_s = self._loop.time()
         self._closed = asyncio.Event()
         self._writable = asyncio.Event()
         self._writable.set()
         self._is_stopping = False
-        self._body: bytes | None = None
-        """Of the current request, until the application takes it."""
         self._response_head = b""
         """It is sent together with the first piece of the body."""
         self._is_chunked = False
@@ -92,7 +91,7 @@ class FastPathProtocol(asyncio.Protocol):
             "root_path": "",
         }
         self._server.connections.add(cast(Any, self))
-        self._restart_idle_timer()
+        self._close_if_idle()
 
     def connection_lost(self, error: Exception | None) -> None:
         self._leave()
@@ -122,9 +121,9 @@ class FastPathProtocol(asyncio.Protocol):
         if head is None or len(self._server.connections) >= (self._config.limit_concurrency or 0):
             self._hand_over()
         elif len(self._data) >= head.body_end:
-            self._body, self._data = self._data[head.body_start : head.body_end], self._data[head.body_end :]
+            body, self._data = self._data[head.body_start : head.body_end], self._data[head.body_end :]
             self._head, self._is_complete = None, False
-            self._task = self._loop.create_task(self._serve(head))
+            self._task = self._loop.create_task(self._serve(head, body))
             self._server.tasks.add(self._task)
 
     def _hand_over(self) -> None:
@@ -139,16 +138,15 @@ class FastPathProtocol(asyncio.Protocol):
         if self._idle_timer is not None:
             self._idle_timer.cancel()
 
-    def _restart_idle_timer(self) -> None:
-        if self._idle_timer is not None:
-            self._idle_timer.cancel()
-        self._idle_timer = self._loop.call_later(self._config.timeout_keep_alive, self._close_if_idle)
-
     def _close_if_idle(self) -> None:
-        if self._task is None:
+        """One timer serves many requests."""
+        idle_s = 0.0 if self._task is not None else self._loop.time() - self._used_s
+        if idle_s >= self._config.timeout_keep_alive:
             self._transport.close()
+        else:
+            self._idle_timer = self._loop.call_later(self._config.timeout_keep_alive - idle_s, self._close_if_idle)
 
-    async def _serve(self, head: _Head) -> None:
+    async def _serve(self, head: _Head, body: bytes) -> None:
         path, _, query = head.target.partition(b"?")
         scope = {
             **self._scope,
@@ -157,6 +155,7 @@ class FastPathProtocol(asyncio.Protocol):
             "raw_path": path,
             "query_string": query,
             "headers": head.headers,
+            WHOLE_BODY: body,
         }
         try:
             await self._config.loaded_app(scope, self._receive, self._send)
@@ -168,17 +167,14 @@ class FastPathProtocol(asyncio.Protocol):
             if self._is_stopping or not self._is_complete:
                 self._transport.close()
         if not self._transport.is_closing():
-            self._restart_idle_timer()
+            self._used_s = self._loop.time()
             if self._data:
                 self._transport.resume_reading()
                 self._start_request()
 
     async def _receive(self) -> Message:
-        if self._body is None or self._closed.is_set():
-            await self._closed.wait()
-            return {"type": "http.disconnect"}
-        body, self._body = self._body, None
-        return {"type": "http.request", "body": body, "more_body": False}
+        await self._closed.wait()
+        return {"type": "http.disconnect"}
 
     async def _send(self, message: Message) -> None:
         if message["type"] == "http.response.start":

@@ -16,6 +16,7 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Collection, Mapping
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from starlette.datastructures import Headers, MutableHeaders
@@ -45,6 +46,7 @@ class Refusal(NamedTuple):
     text: str
 
 
+@lru_cache(64)
 def host_name(authority: str) -> str | None:
     """Returns the name in a Host header, without brackets and port; None where it is none."""
     found = _AUTHORITY.fullmatch(authority)
@@ -55,6 +57,11 @@ def is_own(name: str, names: Collection[str]) -> bool:
     """Returns whether a host name can only mean this server. An IP address cannot be rebound."""
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True
+    return _is_ip_address(name)
+
+
+@lru_cache(64)
+def _is_ip_address(name: str) -> bool:
     try:
         ipaddress.ip_address(name)
     except ValueError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import binascii
 import re
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -34,6 +35,7 @@ def formats_in(header: str) -> list[str]:
     return [each.lower() for each in _EMBEDDED.findall(header)]
 
 
+@lru_cache(64)
 def format_of(content_type: str) -> str | None:
     """As Confluent's manual says, a less specific type stands for binary."""
     if _WITHOUT_FORMAT.fullmatch(media_type(content_type)):
@@ -41,6 +43,7 @@ def format_of(content_type: str) -> str | None:
     return next((each for each in formats_in(content_type) if each in FORMATS), None)
 
 
+@lru_cache(64)
 def takes_json(accept: str) -> bool:
     ranges = (each.partition("/") for each in parse_accept(accept))
     return any(kind in ("application", "*") and rest.rpartition("+")[2] in ("json", "*") for kind, _, rest in ranges)
