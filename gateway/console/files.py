@@ -10,12 +10,21 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
+from admin.quantities import pluralize
 from client.errors import ClientError
 from gateway.console.records import download
 from gateway.console.records.json_paths import parse_columns
 from gateway.console.records.reading import leaderless_notes
 from gateway.console.request_context import RequestContext
-from gateway.console.views.records import formats_in, partition_of, record_at, search_in, start_cursor, topic_in
+from gateway.console.views.records import (
+    formats_in,
+    partition_of,
+    record_at,
+    search_in,
+    start_cursor,
+    topic_in,
+    undecoded_note,
+)
 
 
 def all_records(request: Request) -> Response:
@@ -33,7 +42,13 @@ def all_records(request: Request) -> Response:
                 start_cursor(context.client, topic, context.fields),
                 bool(context.fields["committed"]),
             )
-            yield from download.lines(context.client, topic.name, cursor, search, write, is_committed=is_committed)
+            deleted = yield from download.lines(
+                context.client, topic.name, cursor, search, write, is_committed=is_committed
+            )
+            notes = [f"Up to {pluralize(deleted, 'record')} deleted before being read."] if deleted else []
+            notes += filter(None, [undecoded_note(context, search)])
+            if notes:  # The response ends normally, because browsers discard a file whose connection breaks.
+                yield download.incomplete_line(" ".join(notes), is_csv=is_csv)
 
     rest = pieces()
     first = next(rest, b"")  # An error surfaces now, while it can still be shown as a page.
@@ -54,7 +69,7 @@ async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: b
             piece = await run_in_threadpool(next, rest, None)
     except ClientError as error:
         # The exception breaks the connection, but a proxy that speaks HTTP/1.0 hides that from the browser.
-        yield download.failure_line(error, is_csv=is_csv)
+        yield download.incomplete_line(str(error), is_csv=is_csv)
         raise
     finally:
         rest.close()

@@ -140,7 +140,9 @@ def test_a_search_by_fields_is_understood_or_refused_and_fields_become_columns(p
         ["null", "150.10", "-3", "\u2013", "null", "100.10", "-2", "\u2013"]
     )
     assert faults(page) == []
-    assert [row[6:] for row in csv.reader(download(page, "CSV"))] == [
+    *rows, (note,) = csv.reader(download(page, "CSV"))
+    assert "searched as stored bytes" in note
+    assert [row[6:] for row in rows] == [
         ["amount", "items[0].qty", "note"],
         ["100.10", "-2", ""],
         ["150.10", "-3", ""],

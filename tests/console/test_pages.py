@@ -7,26 +7,30 @@ import io
 import json
 import re
 import time
-from collections.abc import Iterator
 from html import unescape
 
 import pytest
 from confluent_kafka import Consumer, Producer
 from starlette.types import ASGIApp
 
+from client.addresses import parse_addresses
 from client.errors import ClientError
 from client.produce import write_record
 from client.reader import FetchConfig
 from client.records import delete_records
+from client.schemas.wire import framed
+from client.settings import Settings
 from client.topics import NewTopic
 from gateway.console.records import download
 from gateway.console.records.cursor import Cursor, Direction, Span
 from gateway.console.records.searching import Search
+from gateway.console.serving import console_of
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
 from tests.console.conftest import Served
 from tests.console.shop import create
 from tests.support.asgi import ask
+from tests.support.registry import record_schema, running_registry
 
 ORDERS = 700
 SCRIPT = "<script>alert(1)</script>"
@@ -125,26 +129,69 @@ def test_a_reading_can_be_saved(app: ASGIApp) -> None:
     assert "names no field" in ask(app, "/topics/orders/download?q=x&by=field").text
 
 
-def test_a_download_continues_after_retention_and_fails_beyond_the_log(
-    served: Served, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def write(client, topic, value, headers=()):
+    write_record(client, TopicPartition(topic, 0), Record(0, time.time_ns() // 1_000_000, None, value, headers))
+
+
+@pytest.mark.parametrize(("log_start", "offsets", "deleted"), [(3, [0, 3, 4], "2 records"), (6, [0], "4 records")])
+def test_a_download_continues_after_retention_and_counts_the_loss(served, monkeypatch, log_start, offsets, deleted):
+    topic, fetch = f"expiring-{log_start}", download.SingleFetcher.fetch
+
+    def fetch_after_retention(fetcher, number, offset):
+        if offset == 1:
+            write(client, topic, b"newer than the download")
+            delete_records(client, {TopicPartition(topic, 0): log_start})
+        return fetch(fetcher, number, offset)
+
     monkeypatch.setattr(download, "FETCH_CONFIG", FetchConfig(partition_bytes=1))  # One batch per fetch.
-    partition = TopicPartition("expiring", 0)
-
-    def pieces(start: int, end: int) -> Iterator[bytes]:
-        cursor = Cursor(Direction.FORWARDS, {0: Span(start, end)})
-        return download.lines(client, "expiring", cursor, Search(), download.as_json, is_committed=False)
-
+    monkeypatch.setattr(download.SingleFetcher, "fetch", fetch_after_retention)
     with served.connect() as client:
-        create(client, NewTopic("expiring", 1))
+        create(client, NewTopic(topic, 1))
         for _ in range(5):
-            write_record(client, partition, Record(0, time.time_ns() // 1_000_000, None, b"x"))
-        rest = pieces(0, 5)
-        first = next(rest)
-        delete_records(client, {partition: 3})
-        assert [json.loads(line)["offset"] for line in (first + b"".join(rest)).splitlines()] == [0, 3, 4]
-        with pytest.raises(ClientError, match="truncated"):
-            list(pieces(3, 9))
+            write(client, topic, b"x")
+        *records, last = map(json.loads, ask(served.app, f"/topics/{topic}/download").text.splitlines())
+    assert [each["offset"] for each in records] == offsets
+    assert last == {"error": f"This download is incomplete: Up to {deleted} deleted before being read."}
+
+
+def test_a_download_fails_beyond_the_log(app, served):
+    cursor = Cursor(Direction.FORWARDS, {0: Span(3, 9)})
+    with served.connect() as client, pytest.raises(ClientError, match="truncated"):
+        list(download.lines(client, "odd", cursor, Search(), download.as_json, is_committed=False))
+
+
+def test_a_download_of_matches_says_that_values_were_not_decoded(served):
+    with served.connect() as client:
+        create(client, NewTopic("undecoded", 1))
+        for value in (b"wanted", framed(7, b"\x02")):
+            write(client, "undecoded", value)
+
+    def lines(query):
+        return ask(served.app, f"/topics/undecoded/download?{query}").text.splitlines()
+
+    match, last = map(json.loads, lines("q=wanted"))
+    assert match["value"] == "wanted"
+    assert re.search("incomplete: .* stored bytes, .* offset 1. .* no Schema Registry", last["error"])
+    assert list(csv.reader(lines("q=absent&as=csv")))[1:] == [[last["error"]]]
+    assert [json.loads(line)["offset"] for line in lines("")] == [0, 1]
+    assert lines("q=wanted&in=key") == []
+
+
+def test_a_record_links_to_its_schema_in_a_context_and_by_guid(served, tmp_path):
+    schema = {"schema": '"string"'}
+    with running_registry(tmp_path, served.bootstrap) as registry, served.connect() as client:
+        same_id = registry.register("unrelated-value", record_schema("Unrelated"))
+        assert registry.register(":.team:another-value", schema) == same_id
+        assert registry.register(":.team:linked-value", schema) == same_id
+        with_guid = {"Confluent-Accept-Unknown-Properties": "true"}
+        guid = registry.ask("GET", "/subjects/:.team:linked-value/versions/1", headers=with_guid).json["guid"]
+        create(client, NewTopic("linked", 1))
+        write(client, "linked", framed(same_id, b"\x02a"))
+        write(client, "linked", b"\x02a", [("__value_schema_id", framed(guid, b""))])
+        app = console_of(parse_addresses(served.bootstrap), Settings(), registry_url=registry.url)
+        for offset in (0, 1):
+            (link,) = re.findall(r'href="(/schema\?[^"]+)"', ask(app, f"/topics/linked/records/0/{offset}").text)
+            assert 'name="subject" value=":.team:linked-value"' in ask(app, unescape(link)).text
 
 
 def test_a_record_that_is_not_there_is_told(app: ASGIApp) -> None:
