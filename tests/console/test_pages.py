@@ -23,6 +23,7 @@ from client.settings import Settings
 from client.topics import NewTopic
 from gateway.console.records import download
 from gateway.console.records.cursor import Cursor, Direction, Span
+from gateway.console.records.fetching import SingleFetcher
 from gateway.console.records.searching import Search
 from gateway.console.serving import console_of
 from protocol.ids import TopicPartition
@@ -135,7 +136,7 @@ def write(client, topic, value, headers=()):
 
 @pytest.mark.parametrize(("log_start", "offsets", "deleted"), [(3, [0, 3, 4], "2 records"), (6, [0], "4 records")])
 def test_a_download_continues_after_retention_and_counts_the_loss(served, monkeypatch, log_start, offsets, deleted):
-    topic, fetch = f"expiring-{log_start}", download.SingleFetcher.fetch
+    topic, fetch = f"expiring-{log_start}", SingleFetcher.fetch
 
     def fetch_after_retention(fetcher, number, offset):
         if offset == 1:
@@ -144,7 +145,7 @@ def test_a_download_continues_after_retention_and_counts_the_loss(served, monkey
         return fetch(fetcher, number, offset)
 
     monkeypatch.setattr(download, "FETCH_CONFIG", FetchConfig(partition_bytes=1))  # One batch per fetch.
-    monkeypatch.setattr(download.SingleFetcher, "fetch", fetch_after_retention)
+    monkeypatch.setattr(SingleFetcher, "fetch", fetch_after_retention)
     with served.connect() as client:
         create(client, NewTopic(topic, 1))
         for _ in range(5):
