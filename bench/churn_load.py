@@ -281,9 +281,15 @@ class _Round:
             protocol_type="churn",
             protocols=[JoinGroupRequest.JoinGroupRequestProtocol(name="any", metadata=b"")],
         )
-        member_id = (await connection.call(join, 7, JoinGroupResponse, ErrorCode.MEMBER_ID_REQUIRED)).member_id
-        join.member_id = member_id
-        generation = (await connection.call(join, 7, JoinGroupResponse)).generation_id
+        for _ in range(_ATTEMPTS):
+            # A pending member expires with its session, or with its empty group. Clients then ask for a new id.
+            join.member_id = ""
+            member_id = (await connection.call(join, 7, JoinGroupResponse, ErrorCode.MEMBER_ID_REQUIRED)).member_id
+            join.member_id = member_id
+            joined = await connection.call(join, 7, JoinGroupResponse, ErrorCode.UNKNOWN_MEMBER_ID)
+            if not joined.error_code:
+                break
+        generation = joined.generation_id
         assignments = [SyncGroupRequest.SyncGroupRequestAssignment(member_id=member_id, assignment=b"all")]
         sync = SyncGroupRequest(group_id=group, generation_id=generation, member_id=member_id, assignments=assignments)
         await connection.call(sync, 4, SyncGroupResponse)
