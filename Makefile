@@ -47,9 +47,10 @@ help:
 	@$(INSTALL) -e .
 	@touch $@
 
+# Compiling all of these libraries would take half of the time, and the tests import few of their modules.
 .venv/.setup: pyproject.toml $(NATIVE_SOURCES) | .venv/.run
 	@echo "installing the tools for development into .venv ..."
-	@$(INSTALL) -e '.[dev]'
+	@$(INSTALL) --no-compile -e '.[dev]'
 	@touch $@
 
 # Bytecode as an installed package has it: without, every start compiles all sources where Python may not keep it
