@@ -49,6 +49,7 @@ schema level invoices-value --set FULL
 produce invoices '{"total": 12}' --encode
 consume invoices -e --decode
 consume invoices -e -f csv
+sql 'select count(*), sum(total) from invoices'
 schema delete invoices-value
 config get topic orders
 config set topic orders retention.ms=86400000

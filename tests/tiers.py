@@ -16,6 +16,7 @@ QUICK = (
     "released/*",
     "rest/*",
     "scenarios/*",
+    "sql/*",
     "testing/*",
     "cluster/test_administration.py*",
     "cluster/test_eligible_leaders.py*",

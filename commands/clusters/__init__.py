@@ -12,6 +12,7 @@ COMMANDS: Final = {
     "topic": "list, create, change and delete topics",
     "produce": "write records to a topic",
     "consume": "print the records of topics",
+    "sql": "query topics with SQL",
     "group": "show consumer groups, and change their offsets",
     "schema": "list, show, register, check and delete schemas",
     "txn": "show transactions, and abort hanging ones",

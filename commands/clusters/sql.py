@@ -1,0 +1,35 @@
+"""`barnabas sql`: its arguments. The query runs in `commands/sql`, which needs the extra `sql`."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from importlib.util import find_spec
+from typing import Final
+
+from client.errors import ClientError
+from client.packages import install_command
+from commands.clusters.arguments import add_common
+from commands.schemas.locator import add_registry
+
+REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.9"}
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("query", help="one SELECT; each topic is a table, and latest.TOPIC has each key's last record")
+    parser.add_argument("--into", metavar="FILE", help="write the result to a .parquet, .csv or .json file")
+    parser.add_argument(
+        "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"
+    )
+    add_common(parser)
+    add_registry(parser)
+    parser.set_defaults(run=run)
+
+
+def run(options: argparse.Namespace) -> int:
+    if not all(map(find_spec, REQUIREMENTS)):
+        command = install_command(shlex.join(REQUIREMENTS.values()))
+        raise ClientError(f"SQL needs DuckDB, which the extra barnabas[sql] has. To add it: {command}")
+    from commands.sql.query import run_query
+
+    return run_query(options)

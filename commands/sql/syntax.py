@@ -1,0 +1,152 @@
+"""Finds in DuckDB's syntax tree which tables, columns and records a query needs.
+
+The findings only narrow the read. DuckDB still applies the whole query, so a doubtful condition is simply not used.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final, TypeAlias
+
+import duckdb
+
+from client.errors import ClientError
+
+Node: TypeAlias = dict[str, Any]
+
+_NO_LIMIT: Final = 2**62
+_SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
+"""Whether `column OPERATOR constant` gives a lower bound, and an upper one."""
+
+
+@dataclass
+class Bounds:
+    """The lowest and highest values that can match, inclusive. Times are in milliseconds."""
+
+    low: dict[str, int] = field(default_factory=lambda: {"_partition": 0, "_offset": 0, "_time": 0})
+    high: dict[str, int] = field(default_factory=lambda: dict.fromkeys(("_partition", "_offset", "_time"), _NO_LIMIT))
+
+
+def quote(text: str, mark: str = '"') -> str:
+    return mark + text.replace(mark, mark * 2) + mark
+
+
+def walk(tree: object) -> Iterator[Node]:
+    if isinstance(tree, dict):
+        yield tree
+    for each in tree.values() if isinstance(tree, dict) else tree if isinstance(tree, list) else ():
+        yield from walk(each)
+
+
+class Query:
+    def __init__(self, db: duckdb.DuckDBPyConnection, text: str) -> None:
+        self._db = db
+        self._root = self._parse(text)
+        self._nodes = list(walk(self._root))
+        self.text = db.extract_statements(text)[0].query
+        self.tables = [each for each in self._nodes if each.get("type") == "BASE_TABLE"]
+
+    def find_columns(self) -> set[str] | None:
+        """Returns the names that may be columns, in lower case; None if the query may use all columns."""
+        names = {
+            name.lower()
+            for each in self._nodes
+            for name in (*each.get("column_names", ()), *each.get("using_columns", ()))
+        }
+        whole_rows = {(each["alias"] or each["table_name"]).lower() for each in self.tables}
+        for each in self._nodes:
+            if (
+                each.get("class") in ("STAR", "POSITIONAL_REFERENCE")
+                or each.get("type") in ("PIVOT", "SHOW_REF")
+                or each.get("ref_type") == "NATURAL"
+                or each.get("column_name_alias")
+                or each.get("column_names", [""])[-1].lower() in whole_rows
+            ):
+                return None
+        return names
+
+    def find_bounds(self, table: Node) -> Bounds:
+        """Uses the comparisons with constants that are joined by AND in the WHERE of a SELECT from this table alone."""
+        bounds = Bounds()
+        select = next((each for each in self._nodes if each.get("from_table") is table), {})
+        alias = (table["alias"] or table["table_name"]).lower()
+        for column, lows, highs in _find_comparisons(
+            None if table["column_name_alias"] else select.get("where_clause")
+        ):
+            *prefix, name = (each.lower() for each in column.get("column_names", [""]))
+            if name in bounds.low and prefix in ([], [alias]):
+                cast = "epoch_ms(({})::timestamptz)" if name == "_time" else "({})::bigint"
+                bounds.low[name] = max(bounds.low[name], min(self._evaluate(lows, cast), default=0))
+                bounds.high[name] = min(bounds.high[name], max(self._evaluate(highs, cast), default=_NO_LIMIT))
+        return bounds
+
+    @cached_property
+    def has_plain_limit(self) -> bool:
+        """Whether any rows of one table will do: no order, groups, DISTINCT, windows, samples or `latest`."""
+        select = self._root
+        return (
+            [each["type"] for each in select.get("modifiers", ())] == ["LIMIT_MODIFIER"]
+            and self.tables == [select.get("from_table")]
+            and not (self.tables[0]["schema_name"] or select["group_sets"] or select.get("having"))
+            and select["aggregate_handling"] == "STANDARD_HANDLING"
+            and not any(each.get("class") == "WINDOW" or each.get("sample") for each in self._nodes)
+        )
+
+    def has_enough_rows(self) -> bool:
+        """Tells whether the records that are loaded so far fill a plain LIMIT."""
+        select = self._root
+        limit = self._evaluate(list(filter(None, [select["modifiers"][0].get("limit")])), "({})::bigint")
+        no_rows = {**select, "modifiers": [], "where_clause": self._parse("select 1 where false")["where_clause"]}
+        try:
+            # Only an aggregate makes a row out of none.
+            return [self._count(self.text)] == limit and not self._count(self._unparse(no_rows))
+        except duckdb.BinderException:
+            return False  # A later record may have the missing field.
+
+    def _count(self, text: str) -> int:
+        return int(self._db.execute("select count(*) from query(?)", [text]).fetchall()[0][0])
+
+    def _evaluate(self, expressions: list[Node], cast: str) -> list[int]:
+        """Returns nothing unless all expressions are constants."""
+        if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
+            return []
+        texts = [self._unparse({**self._parse("select 1"), "select_list": [each]}) for each in expressions]
+        try:
+            values = [self._db.execute(f"select {cast.format(text)}").fetchall()[0][0] for text in texts]
+        except duckdb.Error:
+            return []
+        return [] if None in values else values
+
+    def _parse(self, text: str) -> Node:
+        tree = json.loads(self._db.execute("select json_serialize_sql(?)", [text]).fetchall()[0][0])
+        if tree["error"] or len(tree["statements"]) != 1:
+            cause = f": {tree['error_message']}" if tree.get("error_type") == "parser" else ""
+            raise ClientError(f"The query must be one SELECT{cause}")
+        node: Node = tree["statements"][0]["node"]
+        return node
+
+    def _unparse(self, node: Node) -> str:
+        tree = json.dumps({"error": False, "statements": [{"node": node}]})
+        return str(self._db.execute("select json_deserialize_sql(?)", [tree]).fetchall()[0][0])
+
+
+def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node], list[Node]]]:
+    """Yields an expression, the values of which it is at least the smallest, and those it is at most the largest of."""
+    if condition is None:
+        return
+    kind = condition["type"].removesuffix("OREQUALTO")
+    if kind == "CONJUNCTION_AND":
+        for each in condition["children"]:
+            yield from _find_comparisons(each)
+    elif kind == "COMPARE_BETWEEN":
+        yield condition["input"], [condition["lower"]], [condition["upper"]]
+    elif kind == "COMPARE_IN":
+        column, *values = condition["children"]
+        yield column, values, values
+    elif kind in _SIDES:
+        left, right, (is_lower, is_upper) = condition["left"], condition["right"], _SIDES[kind]
+        yield left, [right] * is_lower, [right] * is_upper
+        yield right, [left] * is_upper, [left] * is_lower

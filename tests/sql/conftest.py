@@ -1,0 +1,63 @@
+import json
+from contextlib import contextmanager
+
+import pytest
+from confluent_kafka import Producer
+
+from commands.clusters.main import main
+from commands.sql.table import TopicTable
+from tests.support.librdkafka import create_topic
+from tests.support.node import running_node
+from tests.support.ports import free_ports
+
+
+class Sql:
+    """Runs the command in this process. `read` is how many records its last run loaded."""
+
+    def __init__(self, bootstrap, registry_url, capsys, monkeypatch):
+        self.bootstrap, self.registry_url, self._capsys = bootstrap, registry_url, capsys
+        self.read, self.errors = 0, ""
+        add = TopicTable.add
+
+        def count(table, records):
+            self.read += len(records)
+            add(table, records)
+
+        monkeypatch.setattr(TopicTable, "add", count)
+        monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+        monkeypatch.setattr("gc.set_threshold", lambda _: None)
+
+    def run(self, query, *options):
+        self.read = 0
+        code = main(["sql", query, "-b", self.bootstrap, "--schema-registry", self.registry_url, *map(str, options)])
+        out, self.errors = self._capsys.readouterr()
+        return code, out
+
+    def rows(self, query, **decoding):
+        code, out = self.run(query)
+        assert code == 0, self.errors
+        return [list(json.loads(line, **decoding).values()) for line in out.splitlines()]
+
+    @contextmanager
+    def producer(self, topic, partitions=1, **settings):
+        create_topic(self.bootstrap, topic, partitions)
+        producer = Producer({"bootstrap.servers": self.bootstrap, "batch.num.messages": 50, **settings})
+        yield producer
+        assert producer.flush(60) == 0
+
+    def fill(self, topic, values):
+        with self.producer(topic) as producer:
+            for value in values:
+                producer.produce(topic, value)
+
+
+@pytest.fixture(scope="package")
+def addresses(tmp_path_factory):
+    (port,) = free_ports(1)
+    with running_node(tmp_path_factory.mktemp("node"), {"gateway.registry.port": str(port)}) as node:
+        yield node.bootstrap, f"http://127.0.0.1:{port}"
+
+
+@pytest.fixture
+def sql(addresses, capsys, monkeypatch):
+    return Sql(*addresses, capsys, monkeypatch)
