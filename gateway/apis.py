@@ -67,7 +67,9 @@ def api_of(
         with_logins,
     )
     service = create_service(config)
-    unused = unused_settings(api, properties, KEYS, has_https=has_https or scheme == "https", is_on_node=is_on_node)
+    unused = unused_settings(
+        api, properties, KEYS, has_https=has_https or scheme == "https", is_on_node=is_on_node, has_logins=with_logins
+    )
     if unused:
         logger.warning("these settings of the %s have no effect: %s", api.title, escape(", ".join(unused)))
     if not with_logins and not ip.is_loopback and api.protocol(properties) != PLAINTEXT:

@@ -23,30 +23,42 @@ _OF_HTTP: Final = (
     *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
 )
 _OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")
+_OF_TRUST: Final = tuple(key for key in STORE_KEYS if key.startswith("ssl.truststore."))
+"""HTTPS requests to a registry or a token issuer trust these certificates too."""
 _INHERITS: Final = re.compile(r"SASL_\w*INHERIT", re.IGNORECASE)
 
 
 def unused_settings(
-    api: ServiceSpec, properties: Mapping[str, str], own: Collection[str], *, has_https: bool, is_on_node: bool
+    api: ServiceSpec,
+    properties: Mapping[str, str],
+    own: Collection[str],
+    *,
+    has_https: bool,
+    is_on_node: bool,
+    has_logins: bool,
 ) -> list[str]:
     """`own` are the keys of the service itself. One that ends with a dot is a prefix."""
     used = {*own, *_OF_HTTP, *(_OF_HTTPS if has_https else ()), *(() if is_on_node else OF_COMMAND)}
-    used |= {api.client + key for key in _client_keys(api, properties)}
+    used |= {api.client + key for key in _client_keys(api, properties, has_logins)}
     if api is not REGISTRY:
         used -= {key for key in OF_COMMAND if "inter.instance" in key}
         if not properties.get(REGISTRY_URL, "").strip():
             used -= set(access.KEYS) - {REGISTRY_URL}
-        elif any(_INHERITS.fullmatch(text.strip()) for text in properties.values()):
-            used |= set(SASL_KEYS)
+        else:
+            inherits = any(_INHERITS.fullmatch(text.strip()) for text in properties.values())
+            used |= {*_OF_TRUST, *SYSTEM_STORE_KEYS, *(SASL_KEYS if inherits else ())}
     prefixes = tuple(key for key in used if key.endswith("."))
     return sorted(key for key in properties if key not in used and not key.startswith(prefixes))
 
 
-def _client_keys(api: ServiceSpec, properties: Mapping[str, str]) -> Iterator[str]:
+def _client_keys(api: ServiceSpec, properties: Mapping[str, str], has_logins: bool) -> Iterator[str]:
     yield from ("bootstrap.servers", "security.protocol", *SYSTEM_STORE_KEYS)
     # A registry has its own timeouts, which its election depends on.
     yield from ("socket.connection.setup.timeout.ms", "retry.backoff.max.ms") if api is REGISTRY else CLIENT_KEYS
     if api.protocol(properties) in OVER_TLS:
         yield from STORE_KEYS
-    if api.protocol(properties) in OVER_SASL:
+    # A proxy whose users log in never uses credentials of its own.
+    if api.protocol(properties) in OVER_SASL and (api is REGISTRY or not has_logins):
         yield from SASL_KEYS
+        if properties.get(f"{api.client}sasl.mechanism", "").strip() == "OAUTHBEARER":
+            yield from _OF_TRUST

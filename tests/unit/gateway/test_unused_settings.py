@@ -11,9 +11,9 @@ TLS, SASL = {"client.security.protocol": "SSL"}, {"client.security.protocol": "S
 WITH_REGISTRY = {"schema.registry.url": "http://127.0.0.1:1"}
 
 
-def unused(api, properties, has_https=False, is_on_node=False):
+def unused(api, properties, has_https=False, is_on_node=False, has_logins=False):
     own = REGISTRY_KEYS if api is REGISTRY else REST_KEYS
-    return unused_settings(api, properties, own, has_https=has_https, is_on_node=is_on_node)
+    return unused_settings(api, properties, own, has_https=has_https, is_on_node=is_on_node, has_logins=has_logins)
 
 
 @pytest.mark.parametrize(
@@ -32,6 +32,8 @@ def test_a_key_without_effect_is_named_although_its_neighbours_work(key):
     [
         ("client.ssl.truststore.location", TLS),
         ("client.sasl.jaas.config", SASL),
+        ("client.ssl.truststore.location", {**SASL, "client.sasl.mechanism": "OAUTHBEARER"}),
+        ("ssl.truststore.location", WITH_REGISTRY),
         ("basic.auth.user.info", WITH_REGISTRY),
         ("schema.registry.max.retries", WITH_REGISTRY),
         ("sasl.jaas.config", {**WITH_REGISTRY, "basic.auth.credentials.source": "SASL_INHERIT"}),
@@ -45,3 +47,7 @@ def test_certificates_need_https_and_a_node_has_its_own_listeners():
     properties = {"ssl.keystore.location": "a", "listeners": "b", "client.request.timeout.ms": "1"}
     assert unused(REST, properties) == ["ssl.keystore.location"]
     assert unused(REST, properties, has_https=True, is_on_node=True) == ["listeners"]
+
+
+def test_a_proxy_whose_users_log_in_has_no_use_for_its_own_credentials():
+    assert unused(REST, {**SASL, "client.sasl.jaas.config": "a"}, has_logins=True) == ["client.sasl.jaas.config"]
