@@ -53,8 +53,10 @@ class Subscription:
 
     def join(self, membership: Membership) -> list[TopicPartition]:
         """Returns this member's partitions in the next generation. Raises ClientError."""
-        self._of_others = set()
-        self.has_changed()
+        # Only the leader needs fresh metadata. In a large group, a request by each member would dominate the rebalance.
+        if self._first_counts is None or self._of_others or self._matches is not None:
+            self._of_others = set()
+            self.has_changed()
         metadata = encode_versioned(ConsumerProtocolSubscription(topics=self.topics), 0)
         members = membership.join(dict.fromkeys(ASSIGNORS, metadata))
         return assigned_in(membership.sync(self._assign(membership.protocol, members) if members else {}))
