@@ -19,7 +19,7 @@ from gateway.registry.state.contracts import (
 )
 from gateway.registry.state.errors import INVALID_SCHEMA, invalid_schema, no_schema
 from gateway.registry.state.lookup import missing, namesakes, numbered
-from gateway.registry.state.parser import check_references, digest, no_reference
+from gateway.registry.state.parser import check_references, digest, fields_digest, no_reference
 from gateway.registry.state.records import Reference, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import context_of, within
@@ -108,7 +108,7 @@ class Draft:
             return False
         if stored.references != self.version.references:
             return self.version.references is None and self._state.parser.prints(stored).resolved == plain
-        prints = self._state.parser.prints(stored)
+        prints = self._state.parser.prints(stored, self._fields_digest)
         return prints.plain == plain or bool(prints.normalized and prints.normalized == self._normalized_digest)
 
     def _has_contract(self, stored: Version, version: Version) -> bool:
@@ -126,6 +126,10 @@ class Draft:
             return self._state.parser.compute(self.schema.normalized)
         except InvalidSchemaError as error:
             raise invalid_schema(str(error)) from None
+
+    @cached_property
+    def _fields_digest(self) -> bytes:
+        return fields_digest(self.schema)
 
     @cached_property
     def _normalized_digest(self) -> bytes:

@@ -44,6 +44,8 @@ class Fingerprints(NamedTuple):
     """Set where key order must not matter: in Avro, and in text that may come from Karapace, which sorts keys."""
     resolved: bytes = b""
     """It is set for Avro with references, which Java's serializer sends written out."""
+    fields: bytes = b""
+    """Set while `normalized` is put off: an Avro schema with other field names cannot be the same."""
 
 
 class _Kept(NamedTuple):
@@ -53,6 +55,10 @@ class _Kept(NamedTuple):
 
 def digest(text: str) -> bytes:
     return sha256(text.encode()).digest()[:16]
+
+
+def fields_digest(schema: Schema) -> bytes:
+    return digest(" ".join(schema.field_names))
 
 
 class Parser:
@@ -103,14 +109,14 @@ class Parser:
         cache.put(key, _Kept(schema, is_new), sum(max(len(each.schema), WEIGHT_MIN) for each in (version, *referred)))
         return schema
 
-    def prints(self, version: Version) -> Fingerprints:
-        """A schema that cannot be parsed has none."""
+    def prints(self, version: Version, wanted_fields: bytes = b"") -> Fingerprints:
+        """A schema that cannot be parsed has none. `wanted_fields` is the `fields_digest` of the schema to be found."""
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)
-        if prints is None:
+        if prints is None or (wanted_fields and prints.fields == wanted_fields):
             try:
                 schema = self.schema(version)
-                prints = self.compute(lambda: _prints(version, schema))
+                prints = self.compute(lambda: _prints(version, schema, wanted_fields))
             except (ApiError, InvalidSchemaError):
                 return Fingerprints()
             if cache is self._kept and self._is_stored(version):
@@ -214,13 +220,16 @@ def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: boo
         raise invalid_schema(f"{error}{origin}") from None
 
 
-def _prints(version: Version, schema: Schema) -> Fingerprints:
+def _prints(version: Version, schema: Schema, wanted_fields: bytes) -> Fingerprints:
     # Karapace's canonical form of a JSON Schema differs from the usual one only in key order.
     is_foreign = version.schema != schema.text or (version.language == "JSON" and schema.text == schema.normalized())
+    fields = fields_digest(schema)
+    is_put_off = version.language == AVRO and fields != wanted_fields
     return Fingerprints(
         digest(schema.text),
-        digest(schema.normalized()) if is_foreign or version.language == AVRO else b"",
+        digest(schema.normalized()) if (is_foreign or version.language == AVRO) and not is_put_off else b"",
         digest(schema.formatted("resolved")) if version.references and version.language == AVRO else b"",
+        fields if is_put_off else b"",
     )
 
 
