@@ -6,7 +6,6 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 from hashlib import sha256
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -108,7 +107,7 @@ class Caller:
                 outcomes = await on_thread(lambda: producer.write(client, topic, records))
             else:
                 received = producer.receive(client, pending) if await _is_readable(pending.connection) else None
-                outcomes = received if received else await on_thread(partial(producer.resume, client, pending))
+                outcomes = received or await on_thread(lambda: producer.resume(client, pending))
         producers.append(producer)
         return outcomes
 
