@@ -22,7 +22,7 @@ from broker.coordinator.groups.consumer.assignors.assignors import (
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.share import heartbeats
 from broker.coordinator.groups.share.assignor import Subscriber
-from broker.coordinator.groups.share.share_group import ShareMember
+from broker.coordinator.groups.share.members import ShareMember
 from protocol.ids import Uuid
 
 JAVA_CLASS: Final = "org.apache.kafka.clients.consumer.RackAwareAssignor"

@@ -18,7 +18,8 @@ from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.share import records
 from broker.coordinator.groups.share.assignor import NAME, Subscriber, assign
-from broker.coordinator.groups.share.share_group import ShareGroup, ShareMember
+from broker.coordinator.groups.share.members import ShareMember
+from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.groups.share.share_groups import ShareGroups
 from broker.coordinator.groups.share.state_changes import lacks_state
 from broker.coordinator.runtime.shard import CoordinatorResult

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from broker.coordinator.groups.modern.assignments import Partitions, listed_as, partitions_of
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH
 from broker.coordinator.groups.modern.records import GroupRecords
-from broker.coordinator.groups.share.share_group import ShareMember
+from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from broker.metadata.image import TopicsImage
 from protocol.coordinator.serde import CoordinatorRecord, record_types_of

@@ -1,8 +1,7 @@
 """A share group: its members, and the partitions that have a state at the share coordinator (KIP-932).
 
 Several members may have one partition. So no member waits for another, and each takes its target assignment with its
-next heartbeat. The group has no offsets in `__consumer_offsets`, and never expires. Counterparts: ShareGroup,
-ShareGroupMember.
+next heartbeat. The group has no offsets in `__consumer_offsets`, and never expires. Counterpart: ShareGroup.
 """
 
 from __future__ import annotations
@@ -12,21 +11,13 @@ from typing import Final
 
 from broker.coordinator.groups.group import GroupType, MemberIdentity
 from broker.coordinator.groups.modern.assignments import Partitions, union
-from broker.coordinator.groups.modern.members import MemberWithEpoch
-from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED, ModernGroup
+from broker.coordinator.groups.modern.modern_group import ModernGroup
 from broker.coordinator.groups.share import records
+from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
-
-
-class ShareMember(MemberWithEpoch, frozen=True, kw_only=True):
-    """A member of a share group. Counterpart: ShareGroupMember."""
-
-    topics: frozenset[str] = frozenset()
-    """The names that it subscribes to."""
-    assigned: Partitions = NOTHING_ASSIGNED
 
 
 class ShareGroup(ModernGroup[ShareMember]):

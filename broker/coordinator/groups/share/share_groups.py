@@ -15,7 +15,8 @@ from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.share import assignor, records
-from broker.coordinator.groups.share.share_group import ShareGroup, ShareMember
+from broker.coordinator.groups.share.members import ShareMember
+from broker.coordinator.groups.share.share_group import ShareGroup
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from protocol.coordinator.serde import CoordinatorRecord
