@@ -12,7 +12,7 @@ from client.errors import ClientError
 STEP: Final = 100
 """The initial number of offsets to read per partition. `reading.py` adapts it."""
 _FORM: Final = re.compile(
-    r"([bfl])\.(\d{1,9})\.((?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?=\d)|(?!\d)))*+)(?:\.([0-9a-f]{32}))?", re.ASCII
+    r"([bfl])\.(\d{1,9})\.((?>(?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?=\d)|(?!\d)))*))(?:\.([0-9a-f]{32}))?", re.ASCII
 )
 
 

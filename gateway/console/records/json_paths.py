@@ -18,9 +18,10 @@ STRING: Final = r'"(?:[^"\\]|\\.)*+"'
 NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d{1,9})?", re.ASCII)
 """As JSON writes it. Leading zeros mark a text, such as a postal code."""
 _WORD: Final = r"""[^\s.,\[\]()=<>!&|*~"']++"""
-_NAME: Final = rf"{_WORD}(?: {_WORD})*+"
+# Atomic groups, because a possessive repeat of a group keeps a partial match before Python 3.11.5 (gh-106052).
+_NAME: Final = rf"{_WORD}(?>(?: {_WORD})*)"
 _BRACKETS: Final = rf"\[(?:\d{{1,9}}|\*|{STRING})\]"
-PATH: Final = re.compile(rf"(?:\.?{_NAME}|\.?{_BRACKETS})(?:\.{_NAME}|{_BRACKETS})*+")
+PATH: Final = re.compile(rf"(?:\.?{_NAME}|\.?{_BRACKETS})(?>(?:\.{_NAME}|{_BRACKETS})*)")
 _STEP: Final = re.compile(rf"{_BRACKETS}|{_NAME}")
 _COLUMN: Final = re.compile(rf"\s*({PATH.pattern})\s*(?:,|\Z)")
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw])
