@@ -112,7 +112,7 @@ def test_who_stops_reading_loses_nothing_of_a_group(node: BarnabasNode) -> None:
         assert b"Unable to write to standard out" in reader.stderr.read()
         assert reader.wait(DEADLINE_S) == 0
     (first,) = output(f"{read} --max-messages 1").split()
-    assert 0 < int(first) < count
+    assert int(first) < count  # It is 0 if the very first write was larger than the pipe.
     written = sum(len(b"%d\n" % number) for number in range(int(first)))
     assert written <= len(b"0\n") + PIPE_BYTES
 
