@@ -107,7 +107,10 @@ class Caller:
                 outcomes = await on_thread(lambda: producer.write(client, topic, records))
             else:
                 received = producer.receive(client, pending) if await _is_readable(pending.connection) else None
-                outcomes = received or await on_thread(lambda: producer.resume(client, pending))
+                if received is None:
+                    outcomes = await on_thread(lambda: producer.resume(client, pending))
+                else:
+                    outcomes = received
         producers.append(producer)
         return outcomes
 
