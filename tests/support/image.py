@@ -45,7 +45,7 @@ for folder in "$CLONE" "$VENV" "$PYTHON_HOME"; do
         mkdir -p ".$folder"
         mount --bind -o ro "$folder" ".$folder"
     fi
-    while [ "$folder" != / ]; do folder=$(dirname "$folder"); chmod a+x ".$folder"; done
+    while [ "$folder" != / ]; do folder=$(dirname "$folder"); [ ! -w ".$folder" ] || chmod a+x ".$folder"; done
 done
 printf 'root:x:0:0::/root:/bin/sh\\n' > etc/passwd
 printf 'root:x:0:\\n' > etc/group
