@@ -358,8 +358,11 @@ def crash_anywhere(seed: int, *, is_power_cut: bool) -> int:
     many steps there are."""
     written = begin(seed)
     written.play([step for step in draw(seed) if not isinstance(step, Compact | Crashed)])
+    lock = written.log.space._lock  # A lock cannot be copied.
     for at_step in count(1):
-        if not deepcopy(written).crash(Crashed(at_step, is_power_cut, at_recovery_step=1 + at_step % 16)):
+        if not deepcopy(written, {id(lock): lock}).crash(
+            Crashed(at_step, is_power_cut, at_recovery_step=1 + at_step % 16)
+        ):
             return at_step - 1
     raise AssertionError
 
