@@ -13,7 +13,7 @@ SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23],
 )  # fmt: skip
-"""In `make test`. They were chosen to draw every fault and every size of a cluster."""
+"""In `make test-all`, and a few in `make test`. Together they have every fault and every size of a cluster."""
 FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30], *ELECTIONS[:60])
 """In `make sim`."""
 
