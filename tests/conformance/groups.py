@@ -43,6 +43,21 @@ def sync(b: Client, v: int, group: str, joined: Answer, **values: Any) -> Answer
     return b.ask("SyncGroup", v, **asked)
 
 
+def await_group(b: Client, group: str, state: str, members: int) -> None:
+    """Waits until DescribeGroups shows this state and number of members.
+
+    Apache Kafka describes only committed groups, but responds to the first JoinGroup before the group is committed. And
+    a request that waits for its response gives no other sign that it has arrived.
+    """
+    deadline = time.monotonic() + DEADLINE_S
+    while True:
+        (described,) = b.quietly("DescribeGroups", groups=[group])["groups"]
+        if (described["group_state"], len(described["members"])) == (state, members):
+            return
+        assert time.monotonic() < deadline, described
+        time.sleep(0.01)
+
+
 def alone(b: Client, group: str, *, assignment: bytes = b"all", **values: Any) -> Answer:
     """The one member of a stable group, as its join was answered; nothing of it is compared."""
     deadline = time.monotonic() + DEADLINE_S

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from tests.conformance.brokers import Pair
@@ -10,11 +9,11 @@ from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.groups import alone, values_of_join
 from tests.conformance.inventory import UNKNOWN_ID, UNKNOWN_INDEX, UNKNOWN_NAME
+from tests.support.waiting import wait_until
 
 cases = Cases()
 
 OTHER_TOPIC = "no.such.topic"
-SEARCH_S = 0.3
 
 
 def topic_to_read(b: Client, what: str = "t", *, partitions: int = 1) -> tuple[str, bytes]:
@@ -156,7 +155,10 @@ def patterns(b: Client, v: int) -> None:
     pattern = names[0].replace(".", "\\.")[:-1] + "[a-c]"
     values = {"subscribed_topic_names": None, "subscribed_topic_regex": pattern}
     epoch = joins(b, v, "m", **values)["member_epoch"]
-    time.sleep(SEARCH_S)
+    wait_until(
+        lambda: b.quietly("ConsumerGroupDescribe", group_ids=[b.name("g")])["groups"][0]["group_epoch"] > epoch,
+        "the pattern is resolved",
+    )
     beat(b, v, "m", epoch)
     described(b, v, "g")
     joins(b, v, "n", subscribed_topic_names=None, subscribed_topic_regex="[a")

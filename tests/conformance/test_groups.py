@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client, Pending
-from tests.conformance.groups import alone, join, joins, sync, values_of_join
+from tests.conformance.groups import alone, await_group, join, joins, sync, values_of_join
 
 cases = Cases()
 PROTOCOLS = [{"name": "range", "metadata": b"\0\0"}, {"name": "roundrobin", "metadata": b"\0\1"}]
@@ -93,7 +92,7 @@ def two(b: Client, v: int, name: str) -> tuple[Answer, Answer]:
     second = b.quietly("JoinGroup", **values_of_join(name))
     others = [{**protocol, "metadata": OTHER_METADATA} for protocol in PROTOCOLS]
     parked = joins(b, v, name, member_id=second["member_id"], protocols=others)
-    assert parked.waits(0.1)
+    await_group(b, name, "PreparingRebalance", 2)
     b.ask("Heartbeat", 4, group_id=name, generation_id=leader["generation_id"], member_id=leader["member_id"])
     again = joins(b, v, name, member_id=leader["member_id"])
     return again.answer(), parked.answer()
@@ -133,7 +132,7 @@ def too_many(b: Client, v: int) -> None:
         known = b.quietly("JoinGroup", **values_of_join(name))
         if known["error_code"] == 79:
             parked.append(b.start("JoinGroup", 9, **values_of_join(name, member_id=known["member_id"])))
-            time.sleep(0.05)
+            await_group(b, name, "PreparingRebalance" if len(parked) > 1 else "CompletingRebalance", len(parked))
     join(b, v, name)
 
 
@@ -167,7 +166,8 @@ def sync_while_others_join(b: Client, v: int) -> None:
     name = b.name("g")
     me = alone(b, name)
     known = b.quietly("JoinGroup", **values_of_join(name))
-    b.start("JoinGroup", 9, **values_of_join(name, member_id=known["member_id"])).waits(0.1)
+    b.start("JoinGroup", 9, **values_of_join(name, member_id=known["member_id"]))
+    await_group(b, name, "PreparingRebalance", 2)
     sync(b, v, name, me)
 
 
@@ -197,15 +197,16 @@ def heartbeat_while_others_join(b: Client, v: int) -> None:
     name = b.name("g")
     me = alone(b, name)
     known = b.quietly("JoinGroup", **values_of_join(name))
-    b.start("JoinGroup", 9, **values_of_join(name, member_id=known["member_id"])).waits(0.1)
+    b.start("JoinGroup", 9, **values_of_join(name, member_id=known["member_id"]))
+    await_group(b, name, "PreparingRebalance", 2)
     b.ask("Heartbeat", v, group_id=name, generation_id=me["generation_id"], member_id=me["member_id"])
 
 
 @cases("Heartbeat", LAST)
 def a_session_ends(b: Client, v: int) -> None:
     name = b.name("g")
-    me = alone(b, name, session_timeout_ms=500)
-    time.sleep(1.0)
+    me = alone(b, name, session_timeout_ms=2000)
+    await_group(b, name, "Empty", 0)
     b.ask("Heartbeat", v, group_id=name, generation_id=me["generation_id"], member_id=me["member_id"])
     b.ask("DescribeGroups", 6, groups=[name])
 
@@ -292,13 +293,15 @@ def describe(b: Client, v: int) -> None:
 def describe_each_state(b: Client, v: int) -> None:
     name = b.name("g")
     known = b.quietly("JoinGroup", **values_of_join(name))
+    await_group(b, name, "Empty", 0)
     b.ask("DescribeGroups", v, groups=[name])
     me = b.quietly("JoinGroup", **values_of_join(name, member_id=known["member_id"]))
     b.ask("DescribeGroups", v, groups=[name])
     b.quietly("SyncGroup", **values_of_sync(name, me), assignments=[{"member_id": me["member_id"], "assignment": b"A"}])
     b.ask("DescribeGroups", v, groups=[name])
     other = b.quietly("JoinGroup", **values_of_join(name))
-    b.start("JoinGroup", 9, **values_of_join(name, member_id=other["member_id"])).waits(0.1)
+    b.start("JoinGroup", 9, **values_of_join(name, member_id=other["member_id"]))
+    await_group(b, name, "PreparingRebalance", 2)
     b.ask("DescribeGroups", v, groups=[name])
 
 
@@ -325,6 +328,7 @@ def listing(b: Client, v: int) -> None:
     empty = alone(b, b.name("empty"), protocol_type="connect")
     b.quietly("LeaveGroup", group_id=b.name("empty"), members=[{"member_id": empty["member_id"]}])
     b.quietly("JoinGroup", **values_of_join(b.name("pending")))
+    await_group(b, b.name("pending"), "Empty", 0)
     offsets = [{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
     b.quietly("OffsetCommit", 9, group_id=b.name("offsets"), topics=offsets)
     lists(b, v)

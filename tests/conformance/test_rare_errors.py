@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, Case, Cases
 from tests.conformance.client import Client, Pending
-from tests.conformance.groups import MEMBER_ID_REQUIRED, join, joins, values_of_join
+from tests.conformance.groups import MEMBER_ID_REQUIRED, await_group, join, joins, values_of_join
 from tests.conformance.records import batch, produced
 
 cases = Cases()
@@ -20,8 +20,7 @@ def one_member_too_many(b: Client, v: int) -> None:
     group = b.name("g")
     b.quietly("JoinGroup", 3, **values_of_join(group))
     parked: list[Pending] = [joins(b, 3, group) for _ in range(GROUP_MAX_SIZE)]
-    for each in parked:
-        assert each.waits()
+    await_group(b, group, "PreparingRebalance", 1 + len(parked))
     refused = join(b, v, group)
     if refused["error_code"] == MEMBER_ID_REQUIRED:
         join(b, v, group, member_id=refused["member_id"])
