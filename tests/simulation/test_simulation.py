@@ -64,6 +64,12 @@ def test_every_planted_bug_has_a_seed() -> None:
     assert set(CAUGHT_BY) == set(PLANTED)
 
 
-@pytest.mark.parametrize("name", PLANTED)
+# These tests check the checkers, which rarely change. `make sim` and `make long` plant all bugs.
+ALWAYS_PLANTED = ("ack-before-isr", "no-truncation", "sequence-not-checked", "dead-letters-dropped")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=() if each in ALWAYS_PLANTED else pytest.mark.long) for each in PLANTED]
+)
 def test_planted_bugs_are_caught(name: str) -> None:
     assert catch(name) is not None, PLANTED[name].breaks
