@@ -8,7 +8,7 @@ BIN := .venv/bin
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
 NATIVE_SOURCES := hatch_build.py tools/build_native.py $(wildcard protocol/records/*.[ch])
-PACKAGES := admin barnabas broker client commands config fsck gateway protocol raft schemas storage zookeeper
+PACKAGES := admin barnabas broker client commands config fsck gateway protocol raft restore schemas storage zookeeper
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test

@@ -1,0 +1,136 @@
+"""Decides which records end the memberships of all groups, and keep their positions within the restored logs.
+
+A consumer that outlived the cluster is beyond the end of the restored log, and would commit that position. Once it is
+no member, it has to join again, and continues from the restored offsets. Group epochs jump, so that a delayed request
+cannot match the epoch of a new membership.
+
+Positions lie beyond a log's end only after an incomplete backup point, in which that log is older than the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from broker.coordinator.share_state.stored_state import StoredStates, snapshot_record
+from broker.coordinator.share_state.values import complete_count_from
+from protocol.coordinator import group, share_group, streams_group
+from protocol.coordinator.serde import GROUP_RECORDS, SHARE_RECORDS, CoordinatorRecord, record_types_of
+from protocol.ids import TopicPartition, Uuid
+from protocol.records.batch import RecordBatch
+from protocol.records.control import decode_end_transaction_marker
+from protocol.schema import Message
+from restore.plan import EPOCH_GAP
+
+_MEMBER_KEYS: Final[Mapping[type[Message], tuple[Any, ...]]] = {
+    group.ConsumerGroupMemberMetadataKey: (
+        group.ConsumerGroupCurrentMemberAssignmentKey,
+        group.ConsumerGroupTargetAssignmentMemberKey,
+    ),
+    share_group.ShareGroupMemberMetadataKey: (
+        share_group.ShareGroupCurrentMemberAssignmentKey,
+        share_group.ShareGroupTargetAssignmentMemberKey,
+    ),
+    streams_group.StreamsGroupMemberMetadataKey: (
+        streams_group.StreamsGroupCurrentMemberAssignmentKey,
+        streams_group.StreamsGroupTargetAssignmentMemberKey,
+    ),
+}
+"""The keys that have to be deleted before a member's own, in the order that a coordinator expects."""
+_GROUP_KEYS: Final = (
+    group.ConsumerGroupMetadataKey,
+    share_group.ShareGroupMetadataKey,
+    streams_group.StreamsGroupMetadataKey,
+)
+_MEMBERSHIP_TYPES: Final = record_types_of(
+    *_MEMBER_KEYS, *_GROUP_KEYS, group.GroupMetadataKey, group.ConsumerGroupRegularExpressionKey
+)
+_OFFSET_TYPES: Final = record_types_of(group.LegacyOffsetCommitKey, group.OffsetCommitKey)
+_OFFSET_VERSION: Final = 4
+
+
+def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[CoordinatorRecord]:
+    """Yields the records that empty the groups in a partition of `__consumer_offsets`."""
+    latest = dict(_committed(batches, _MEMBERSHIP_TYPES))
+    records = [GROUP_RECORDS.decode(key, value) for key, value in latest.items() if value is not None]
+    for record in records:
+        if type(record.key) in _MEMBER_KEYS:
+            member: Any = record.key
+            for kind in (*_MEMBER_KEYS[type(record.key)], type(member)):
+                yield CoordinatorRecord(kind(group_id=member.group_id, member_id=member.member_id), None, 0)
+    for record in records:
+        value: Any = record.value
+        if isinstance(record.key, group.ConsumerGroupRegularExpressionKey):
+            yield record._replace(value=None)
+        elif isinstance(record.key, _GROUP_KEYS):
+            yield record._replace(value=replace(value, epoch=value.epoch + EPOCH_GAP))
+        elif isinstance(value, group.GroupMetadataValue):
+            # The offsets of an empty group expire some time after this timestamp.
+            since_ms = now_ms if value.members else value.current_state_timestamp
+            empty = group.GroupMetadataValue(
+                protocol_type=value.protocol_type,
+                generation=value.generation + EPOCH_GAP,
+                protocol=None,
+                leader=None,
+                current_state_timestamp=since_ms,
+            )
+            yield CoordinatorRecord(record.key, empty, max(record.value_version, 3))
+
+
+def lowered_offsets(batches: Iterable[RecordBatch], ends: Mapping[TopicPartition, int]) -> Iterator[CoordinatorRecord]:
+    """Yields new commits for the offsets in a partition of `__consumer_offsets` that lie beyond `ends`."""
+    latest = {data[2:]: (data, value) for data, value in _committed(batches, _OFFSET_TYPES)}  # Two types, one key.
+    for data, value in latest.values():
+        record: Any = GROUP_RECORDS.decode(data, value)
+        key, old = record.key, record.value
+        end = ends.get(TopicPartition(key.topic, key.partition))
+        if old is not None and end is not None and old.offset > end:
+            lowered = group.OffsetCommitValue(offset=end, metadata=old.metadata, commit_timestamp=old.commit_timestamp)
+            new_key = group.OffsetCommitKey(group=key.group, topic=key.topic, partition=key.partition)
+            yield CoordinatorRecord(new_key, lowered, _OFFSET_VERSION)
+
+
+def lowered_share_states(
+    batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
+) -> Iterator[CoordinatorRecord]:
+    """Yields new snapshots for the states in a partition of `__share_group_state` that reach beyond `ends`."""
+    states = StoredStates()
+    for batch in batches:
+        for record in batch.records():
+            states.replay(record.offset, SHARE_RECORDS.decode(record.key or b"", record.value))
+    for key, state in states.items():
+        end = ends.get((key.topic_id, key.partition))
+        known = state.combined_batches()
+        if end is None or (state.start_offset <= end and all(each.last_offset < end for each in known)):
+            continue
+        kept = [each._replace(last_offset=min(each.last_offset, end - 1)) for each in known if each.first_offset < end]
+        start_offset = min(state.start_offset, end)
+        lowered = replace(
+            state,
+            snapshot_epoch=state.snapshot_epoch + 1,
+            start_offset=start_offset,
+            batches=kept,
+            delivery_complete_count=complete_count_from(kept, start_offset),
+        )
+        yield snapshot_record(key, lowered)
+
+
+def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, bytes | None]]:
+    """Yields the keys and values of these record types that take effect, in order. As in a coordinator, a record of a
+    transaction does not replace one that was written after it."""
+    pending: dict[int, dict[bytes, bytes | None]] = {}
+    for batch in batches:
+        for record in batch.records():
+            if batch.is_control:
+                written = pending.pop(batch.producer_id, {})
+                if decode_end_transaction_marker(record.key, record.value).is_commit:
+                    yield from written.items()
+            elif record.key is not None and int.from_bytes(record.key[:2], "big") in types:
+                if batch.is_transactional:
+                    pending.setdefault(batch.producer_id, {})[record.key] = record.value
+                    continue
+                for written in pending.values():
+                    written.pop(record.key, None)
+                yield record.key, record.value

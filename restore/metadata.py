@@ -1,0 +1,137 @@
+"""Turns the metadata of a backup point into that of the restored cluster.
+
+Topics, settings, ACLs, users and quotas stay. Brokers, controllers and replica assignments are replaced. The result
+describes a cluster whose brokers have all stopped cleanly, with one replica of each partition in sync. Only that
+replica is restored; the others copy it by replication.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.metadata.image import (
+    CLUSTER_DEFAULT,
+    ClusterImage,
+    ConfigResource,
+    ConfigsImage,
+    MetadataImage,
+    MetadataProvenance,
+    ProducerIdsImage,
+    ResourceType,
+    TopicImage,
+    TopicsImage,
+)
+from broker.metadata.partitions import NO_LEADER, PartitionRegistration
+from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
+from protocol.features import supported_features
+from protocol.ids import Uuid, derived_id
+from restore.plan import Mode, RestorePlan
+
+GENERATION: Final = "barnabas.backup.generation"
+READ_ONLY: Final = "barnabas.read.only"
+REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
+
+_OF_OLD_PLACEMENT: Final = frozenset(
+    {"leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "cordoned.log.dirs"}
+)
+_OF_TIERING: Final = frozenset(
+    {"remote.storage.enable", "remote.log.copy.disable", "local.retention.ms", "local.retention.bytes"}
+)
+
+
+def restored_image(
+    image: MetadataImage, plan: RestorePlan, *, preset_directories: Collection[int] = ()
+) -> MetadataImage:
+    """`preset_directories` are the nodes whose directory ids the operator has chosen."""
+
+    def directory_of(broker_id: int) -> Uuid:
+        is_known = image.features.metadata_version.is_directory_assignment_supported
+        return (
+            plan.directory_id(broker_id, 0) if is_known and broker_id not in preset_directories else MIGRATING_DIRECTORY
+        )
+
+    brokers = {each: _registration(each, plan, directory_of(each)) for each in plan.brokers}
+    topics = list(_placed_topics(image, plan, directory_of))
+    return replace(
+        image,
+        provenance=MetadataProvenance(plan.metadata_offset - 1, plan.raft_epoch, plan.time_ms, True),
+        cluster=ClusterImage(brokers),
+        topics=TopicsImage({each.name: each for each in topics}, {each.id: each for each in topics}),
+        configs=_configs(image, plan, {each.name for each in topics}),
+        producer_ids=ProducerIdsImage(plan.next_producer_id),
+    )
+
+
+def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
+    """The directory id keeps a broker that was formatted instead of restored from leading with empty logs."""
+    return BrokerRegistration(
+        id=broker_id,
+        epoch=plan.broker_epoch,
+        incarnation_id=derived_id("incarnation", plan.generation, broker_id),
+        listeners={},
+        supported_features=supported_features(),
+        rack=None,
+        fenced=True,
+        in_controlled_shutdown=False,
+        is_migrating_zk_broker=False,
+        directories=() if directory == MIGRATING_DIRECTORY else (directory,),
+        cordoned_directories=None,
+    )
+
+
+def _placed_topics(
+    image: MetadataImage, plan: RestorePlan, directory_of: Callable[[int], Uuid]
+) -> Iterator[TopicImage]:
+    old_brokers = sorted(image.cluster.brokers)
+    turn = 0
+    for name, topic in sorted(image.topics.by_name.items()):
+        if plan.mode is Mode.FORK and name == REMOTE_LOG_METADATA_TOPIC:
+            continue
+        partitions = {}
+        for number, old in sorted(topic.partitions.items()):
+            wanted = [each for each in old.replicas if each not in old.removing_replicas] or old.replicas
+            replicas = place_replicas(wanted, old_brokers, plan.brokers, turn)
+            turn += 1
+            partitions[number] = PartitionRegistration(
+                replicas=replicas,
+                directories=(directory_of(replicas[0]), *[UNASSIGNED_DIRECTORY] * (len(replicas) - 1)),
+                isr=replicas[:1],
+                leader=NO_LEADER,
+                leader_epoch=plan.leader_epoch,
+                partition_epoch=old.partition_epoch + 1,
+            )
+        yield TopicImage(name, topic.id, partitions)
+
+
+def place_replicas(
+    replicas: Sequence[int], old_brokers: Sequence[int], brokers: Sequence[int], turn: int
+) -> tuple[int, ...]:
+    """Returns the new replicas of a partition. With as many brokers as before, the assignment keeps its shape, and so
+    its spread over racks. Otherwise partitions go round robin, and `turn` is the number of this one."""
+    if len(old_brokers) == len(brokers) and set(replicas) <= set(old_brokers):
+        gone = [each for each in old_brokers if each not in brokers]
+        successors = dict(zip(gone, (each for each in brokers if each not in old_brokers), strict=True))
+        return tuple(successors.get(each, each) for each in replicas)
+    rounds, first = divmod(turn, len(brokers))
+    others = [*brokers[first + 1 :], *brokers[:first]]
+    # The followers change in each round, so the partitions of a failed broker move to all the others.
+    shift = rounds % len(others) if others else 0
+    return (brokers[first], *others[shift:], *others[:shift])[: len(replicas)]
+
+
+def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -> ConfigsImage:
+    dropped = {GENERATION, READ_ONLY, *_OF_OLD_PLACEMENT, *(_OF_TIERING if plan.mode is Mode.FORK else ())}
+    broker_names = {"", *map(str, plan.brokers)}
+    resources: dict[ConfigResource, Mapping[str, str]] = {}
+    for resource, values in image.configs.resources.items():
+        if resource.type == ResourceType.BROKER and resource.name not in broker_names:
+            continue
+        if resource.type == ResourceType.TOPIC and resource.name not in topics:
+            continue
+        resources[resource] = {name: value for name, value in values.items() if name not in dropped}
+    added = {Mode.REPLACE: {GENERATION: plan.generation}, Mode.READ_ONLY: {READ_ONLY: "true"}, Mode.FORK: {}}
+    resources[CLUSTER_DEFAULT] = {**resources.get(CLUSTER_DEFAULT, {}), **added[plan.mode]}
+    return ConfigsImage({resource: values for resource, values in resources.items() if values})

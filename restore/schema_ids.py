@@ -1,0 +1,30 @@
+"""Keeps the schema registry from assigning an id twice.
+
+Serializers cache ids. If the id of a lost schema went to another one, records would be decoded with the wrong schema.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from gateway.registry.state.records import NOOP, NUMBER_MAX, Config, HighestIds, Key, TopicRecord, change
+from gateway.registry.state.state import State
+from gateway.registry.state.subjects import DEFAULT_CONTEXT
+from protocol.records.record import Record
+from restore.plan import SCHEMA_ID_GAP
+
+
+def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
+    """Returns for each context the id above which the registry continues. The records of its topic may come in any
+    order. `earlier` is the result of the restore before, whose record the backup may not have yet."""
+    state = State(Config())
+    for record in records:
+        state.apply(record.key, record.value)
+    return {
+        context: min(max(state.highest_ids.get(context, 0), earlier.get(context, 0)) + SCHEMA_ID_GAP, NUMBER_MAX)
+        for context in sorted({DEFAULT_CONTEXT, *state.highest_ids, *earlier})
+    }
+
+
+def highest_ids_record(highest: Mapping[str, int]) -> TopicRecord:
+    return change(Key(keytype=NOOP), HighestIds(dict(highest)))

@@ -1,0 +1,66 @@
+"""Ends the transactions that were open at the backup point.
+
+A transaction in PREPARE_COMMIT is committed: all its records were acknowledged before that decision, so the point has
+them. Every other one is aborted. Then all transactional ids are removed. Otherwise a surviving producer could commit a
+transaction of which only the first part was restored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from broker.coordinator.transactions.transaction import EPOCH_MAX, TransactionState
+from protocol.coordinator.serde import TRANSACTION_RECORDS
+from protocol.coordinator.transaction import TransactionLogValue
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+from restore.plan import PreparedCommit
+from storage.producer_entry import ProducerStateEntry
+
+
+class Marker(NamedTuple):
+    producer_id: int
+    producer_epoch: int
+    is_commit: bool
+
+
+def latest_values(records: Iterable[Record]) -> dict[bytes, bytes]:
+    """Returns the value of each key that has one. The records may come in any order, and from several partitions if
+    these share no key."""
+    latest: dict[bytes, tuple[int, bytes | None]] = {}
+    for record in records:
+        if record.key is not None and record.offset > latest.get(record.key, (-1, None))[0]:
+            latest[record.key] = record.offset, record.value
+    return {key: value for key, (_, value) in latest.items() if value is not None}
+
+
+def prepared_commits(records: Iterable[Record]) -> tuple[PreparedCommit, ...]:
+    """Finds the transactions to commit in the records of `__transaction_state`. Raises DecodeError."""
+    commits = []
+    for key, data in sorted(latest_values(records).items()):
+        value = TRANSACTION_RECORDS.decode(key, data).value
+        assert isinstance(value, TransactionLogValue)
+        if value.transaction_status == TransactionState.PREPARE_COMMIT:
+            partitions = {each.topic: each.partition_ids for each in value.transaction_partitions or ()}
+            commits.append(PreparedCommit(value.producer_id, value.producer_epoch, partitions))
+    return tuple(commits)
+
+
+def missing_markers(
+    name: TopicPartition, producers: Iterable[ProducerStateEntry], commits: Iterable[PreparedCommit]
+) -> Iterator[Marker]:
+    """Yields a marker for each open transaction of a partition."""
+    epochs = {
+        commit.producer_id: commit.producer_epoch
+        for commit in commits
+        if name.partition in commit.partitions.get(name.topic, ())
+    }
+    for producer in sorted(producers, key=lambda each: each.producer_id):
+        if producer.current_txn_first_offset is None:
+            continue
+        committed_epoch = epochs.get(producer.producer_id, -1)
+        if committed_epoch >= producer.producer_epoch:
+            yield Marker(producer.producer_id, committed_epoch, is_commit=True)
+        else:
+            yield Marker(producer.producer_id, min(producer.producer_epoch + 1, EPOCH_MAX), is_commit=False)
