@@ -1,0 +1,13 @@
+"""The format of a cluster's backup in an object store. Every later release must be able to read it.
+
+    points/NUMBER      a backup point: the committed state of the whole cluster at one instant (points.py)
+    data/NUMBER-ID     record batches of many partitions, as the logs have them (data_objects.py)
+    metadata/NUMBER-ID the records of a metadata image (encoding.py)
+
+Points are numbered without gaps and written only if absent, so two writers cannot both continue a backup. A point is
+written after the objects that it names, and only it makes them part of the backup. A full point lists everything; the
+others list the changes since the point before (state.py). `chain.py` reads them from a store.
+
+The NUMBER in the key of a data or metadata object is that of the first point that may name it, so expiry needs no
+clock to tell garbage from an upload in progress.
+"""

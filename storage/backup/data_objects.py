@@ -1,0 +1,77 @@
+"""Encodes and checks data objects, which hold the ranges of many partitions.
+
+    header (encoding.py)  ranges  (size: uint32, CRC-32C: uint32) for each range  count: uint32  CRC-32C: uint32
+
+The last checksum covers the header, the table and the count. So each byte is checksummed once, and an object can be
+checked without the points that name it. A restore needs only the ranges: the points have their positions and checksums.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from protocol.records.crc import crc32c
+from protocol.wire import Buffer
+from storage.backup.encoding import CHECKSUM, HEADER, BackupFormatError, check_header, encode_header
+from storage.backup.points import Range
+
+RANGE_BYTES_MAX: Final = 8 << 20
+"""A range is larger only by its last batch, or by the distance between two entries of the offset index."""
+OBJECT_BYTES_MAX: Final = 64 << 20
+"""An object is larger only by its last range."""
+
+_DATA: Final = b"D"
+_ENTRY: Final = struct.Struct(">II")
+_COUNT: Final = struct.Struct(">I")
+
+
+class DataObjectEncoder:
+    """Encodes one object as a stream. Afterwards `entries` has the position, size and checksum of each range."""
+
+    def __init__(self) -> None:
+        self.entries: list[tuple[int, int, int]] = []
+        self.size = 0
+
+    def encode(self, ranges: Iterable[Iterable[Buffer]]) -> Iterator[Buffer]:
+        """Yields the bytes of the object. Each range is given as its chunks."""
+        header = encode_header(_DATA)
+        self.entries, position = [], len(header)
+        yield header
+        for chunks in ranges:
+            size = crc = 0
+            for chunk in chunks:
+                size += len(chunk)
+                crc = crc32c(chunk, crc)
+                yield chunk
+            self.entries.append((position, size, crc))
+            position += size
+        table = b"".join(_ENTRY.pack(size, crc) for _, size, crc in self.entries) + _COUNT.pack(len(self.entries))
+        self.size = position + len(table) + CHECKSUM.size
+        yield table + CHECKSUM.pack(crc32c(header + table))
+
+
+def check_range(expected: Range, data: Buffer) -> None:
+    """Raises BackupFormatError unless `data` is the content of the range."""
+    if len(data) != expected.size or crc32c(data) != expected.crc:
+        offsets = f"offsets {expected.start_offset} to {expected.end_offset - 1}"
+        raise BackupFormatError(f"{expected.key} is damaged at byte {expected.position}: wrong checksum of {offsets}")
+
+
+def check_data_object(key: str, data: Buffer) -> None:
+    """Raises BackupFormatError unless every byte of the object is intact."""
+    check_header(_DATA, key, data)
+    view = memoryview(data)
+    count_at = len(view) - CHECKSUM.size - _COUNT.size
+    table_at = count_at - _COUNT.unpack_from(view, count_at)[0] * _ENTRY.size
+    covered = bytes(view[: HEADER.size]) + view[table_at : -CHECKSUM.size]
+    if table_at < HEADER.size or crc32c(covered) != CHECKSUM.unpack(view[-CHECKSUM.size :])[0]:
+        raise BackupFormatError(f"{key} is damaged: the checksum of its table is wrong")
+    position = HEADER.size
+    for size, crc in _ENTRY.iter_unpack(view[table_at:count_at]):
+        if crc32c(view[position : position + size]) != crc:
+            raise BackupFormatError(f"{key} is damaged at byte {position}: the checksum of a range is wrong")
+        position += size
+    if position != table_at:
+        raise BackupFormatError(f"{key} is damaged: its ranges end at byte {position}, not at {table_at}")

@@ -1,0 +1,89 @@
+"""Encodes and decodes points and metadata objects.
+
+Every object of a backup begins with the same 8 bytes, and ends with a checksum:
+
+    "BRNBK"  kind: 1 byte  format version: uint16  body  CRC-32C: uint32
+
+Integers are big-endian. The body of a point (kind P) or of a metadata object (M) is MessagePack, compressed with zlib,
+and the checksum covers all bytes before it. For data objects (D) see data_objects.py.
+"""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from collections.abc import Iterable
+from typing import Final, TypeVar
+
+import msgspec
+
+from protocol.records.crc import crc32c
+from protocol.wire import Buffer
+from storage.backup.points import Point, number_of
+
+T = TypeVar("T")
+
+FORMAT_VERSION: Final = 1
+MAGIC: Final = b"BRNBK"
+HEADER: Final = struct.Struct(">5scH")
+CHECKSUM: Final = struct.Struct(">I")
+BODY_BYTES_MAX: Final = 1 << 30
+_POINT: Final = b"P"
+_METADATA: Final = b"M"
+
+
+class BackupFormatError(Exception):
+    """An object of a backup is missing, damaged, or of a later format. The message names it."""
+
+
+class _Metadata(msgspec.Struct, frozen=True):
+    records: list[bytes]
+
+
+def encode_point(point: Point) -> bytes:
+    return _encode(_POINT, point)
+
+
+def decode_point(key: str, data: Buffer) -> Point:
+    point = _decode(_POINT, key, data, Point)
+    if point.header.number != number_of(key) or not 0 < point.header.base <= point.header.number:
+        raise BackupFormatError(f"{key} contains point {point.header.number}, based on point {point.header.base}")
+    return point
+
+
+def encode_metadata(records: Iterable[bytes]) -> bytes:
+    """`records` are those of a snapshot, each as `protocol.metadata.serde.encode_record` returns it."""
+    return _encode(_METADATA, _Metadata(list(records)))
+
+
+def decode_metadata(key: str, data: Buffer) -> list[bytes]:
+    return _decode(_METADATA, key, data, _Metadata).records
+
+
+def encode_header(kind: bytes) -> bytes:
+    return HEADER.pack(MAGIC, kind, FORMAT_VERSION)
+
+
+def check_header(kind: bytes, key: str, data: Buffer) -> None:
+    if len(data) < HEADER.size or HEADER.unpack_from(data)[:2] != (MAGIC, kind):
+        raise BackupFormatError(f"{key} is damaged, or is not an object of a Barnabas backup")
+    version = HEADER.unpack_from(data)[2]
+    if version != FORMAT_VERSION:
+        raise BackupFormatError(f"{key} has format version {version}, but this release reads only {FORMAT_VERSION}")
+
+
+def _encode(kind: bytes, value: msgspec.Struct) -> bytes:
+    covered = encode_header(kind) + zlib.compress(msgspec.msgpack.encode(value), 1)
+    return covered + CHECKSUM.pack(crc32c(covered))
+
+
+def _decode(kind: bytes, key: str, data: Buffer, value_type: type[T]) -> T:
+    check_header(kind, key, data)
+    covered = memoryview(data)[: -CHECKSUM.size]
+    if crc32c(covered) != CHECKSUM.unpack_from(data, len(covered))[0]:
+        raise BackupFormatError(f"{key} is damaged: its checksum is wrong")
+    try:
+        body = zlib.decompressobj().decompress(covered[HEADER.size :], BODY_BYTES_MAX)
+        return msgspec.msgpack.decode(body, type=value_type)
+    except (zlib.error, msgspec.DecodeError) as error:
+        raise BackupFormatError(f"{key} cannot be decoded: {error}") from error

@@ -1,0 +1,131 @@
+"""The contents of a backup point, and the keys of a backup's objects.
+
+Field names are part of the format. A later release may add fields with defaults (to `Range` only at its end), and
+readers skip fields that they do not know. A change that an older reader must not skip needs a new format version.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from protocol.ids import Uuid
+
+POINTS: Final = "points/"
+DATA: Final = "data/"
+METADATA: Final = "metadata/"
+FIRST_NUMBER: Final = 1
+_DIGITS: Final = 12
+
+PartitionKey = tuple[Uuid, int]
+"""(topic id, partition)"""
+
+
+def point_key(number: int) -> str:
+    return f"{POINTS}{number:0{_DIGITS}d}"
+
+
+def object_key(prefix: str, number: int, unique: Uuid) -> str:
+    """Returns the key of a data or metadata object that is uploaded for the point with this number."""
+    return f"{prefix}{number:0{_DIGITS}d}-{unique.hex()}"
+
+
+def number_of(key: str) -> int | None:
+    """Returns the point number in a key; None if the key is not of this format."""
+    digits = key.rpartition("/")[2].partition("-")[0]
+    return int(digits) if len(digits) == _DIGITS and digits.isascii() and digits.isdigit() else None
+
+
+class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Whole batches of one partition in a data object: all whose last offset is in [start_offset, end_offset)."""
+
+    start_offset: int
+    end_offset: int
+    last_epoch: int
+    """The leader epoch of the last offset, or -1. A leader with the same epoch there has the same log up to there."""
+    key: str
+    position: int
+    size: int
+    crc: int
+    """CRC-32C of the `size` bytes at `position`."""
+
+
+class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """One partition at a backup point. A partition without one has never had a record."""
+
+    topic_id: Uuid
+    partition: int
+    leader_epoch: int = 0
+    """The epoch of the leader that reported this."""
+    log_start_offset: int = 0
+    tiered_end_offset: int = 0
+    """Records below it are in tiered storage, and need not be in `ranges`."""
+    end_offset: int = 0
+    """The high watermark. It lies beyond the last range if compaction or retention has left no batch before it."""
+    is_final: bool = False
+    """Whether the leader reported this when it stopped, so that nothing follows in its epoch."""
+    ranges: tuple[Range, ...] = ()
+    """Ascending and disjoint. The first may begin before `start_offset`. In a point that is not full, only new ones."""
+    removed: tuple[int, ...] = ()
+    """Only in a point that is not full: the start offsets of the ranges that are gone."""
+
+    @property
+    def key(self) -> PartitionKey:
+        return self.topic_id, self.partition
+
+    @property
+    def start_offset(self) -> int:
+        """The first offset that a restore takes from `ranges`."""
+        return max(self.log_start_offset, self.tiered_end_offset)
+
+
+class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    number: int
+    base: int
+    """The number of the latest full point, which may be this one."""
+    oldest: int = FIRST_NUMBER
+    """The number of the oldest point that can be restored, a full one. Expiry raises it before it deletes anything."""
+    time_ms: int
+    """The instant that the point shows. It never decreases from one point to the next."""
+    cluster_id: str
+    generation: str
+    """The cluster id at first, and a new id after each restore."""
+    generation_start: int
+    """The number of the first point of this generation. Expiry keeps that point, though not the objects it names."""
+    metadata_key: str
+    metadata_offset: int = -1
+    """With the next two: the last record that the writer's metadata had. A cluster whose metadata log has another
+    record there is a copy, and must not continue the backup. A timestamp of -1, as a restore writes, fits any log."""
+    metadata_epoch: int = -1
+    metadata_timestamp_ms: int = -1
+    incarnations: tuple[Uuid, ...] = ()
+    """The incarnation ids of the registered brokers."""
+    highest_leader_epoch: int = 0
+    next_producer_id: int = 0
+    """This and the leader epoch are newer than the metadata object, which is not uploaded again for them."""
+    is_clean_stop: bool = False
+    """Whether the leaders of all partitions have stopped, and the point has all their records."""
+    stale: tuple[PartitionKey, ...] = ()
+    """The partitions that had no leader to report them, and are as in an earlier point."""
+    last_complete: int = 0
+    """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
+    restore: bytes = b""
+    """The plan of the restore that wrote this point."""
+
+    @property
+    def is_full(self) -> bool:
+        return self.base == self.number
+
+    @property
+    def is_complete(self) -> bool:
+        return not self.stale
+
+
+class Point(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    header: PointHeader
+    partitions: tuple[PartitionBackup, ...] = ()
+    """All partitions in a full point; otherwise the changed ones."""
+    deleted: tuple[PartitionKey, ...] = ()
+    object_sizes: dict[str, int] = {}
+    """The sizes of the data objects that the ranges in this point name."""

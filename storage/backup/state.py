@@ -1,0 +1,109 @@
+"""The state of a backup at one point: the live ranges of every partition. Converts between states and points. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from itertools import pairwise
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from storage.backup.encoding import BackupFormatError
+from storage.backup.points import PartitionBackup, PartitionKey, Point, PointHeader, Range, point_key
+
+START_OFFSET: Final = attrgetter("start_offset")
+
+
+class BackupState(msgspec.Struct, frozen=True):
+    header: PointHeader
+    partitions: Mapping[PartitionKey, PartitionBackup]
+    object_sizes: Mapping[str, int]
+    """The sizes of at least the data objects that live ranges name."""
+
+    def live_keys(self) -> set[str]:
+        """Returns the keys of the data and metadata objects that a restore of this state reads."""
+        return {self.header.metadata_key, *_data_keys(self.partitions.values())}
+
+
+def full_point(state: BackupState) -> Point:
+    """Returns the point that has the whole state. Its header is the state's, based on itself."""
+    partitions = tuple(state.partitions.values())
+    header = replace(state.header, base=state.header.number)
+    return Point(header=header, partitions=partitions, object_sizes=_sizes(state, partitions))
+
+
+def incremental_point(before: BackupState, state: BackupState) -> Point:
+    """Returns the point that leads from one state to the next."""
+    changed = tuple(
+        _difference(old, partition)
+        for key, partition in state.partitions.items()
+        if (old := before.partitions.get(key)) != partition
+    )
+    return Point(
+        header=replace(state.header, base=before.header.base),
+        partitions=changed,
+        deleted=tuple(key for key in before.partitions if key not in state.partitions),
+        object_sizes=_sizes(state, changed),
+    )
+
+
+def replay(points: Iterable[Point]) -> BackupState:
+    """Returns the state after a full point and the points that follow it. Raises BackupFormatError if they do not fit
+    together."""
+    header: PointHeader | None = None
+    partitions: dict[PartitionKey, PartitionBackup] = {}
+    ranges: dict[PartitionKey, dict[int, Range]] = {}
+    sizes: dict[str, int] = {}
+    for point in points:
+        _check_order(header, point.header)
+        header = point.header
+        sizes.update(point.object_sizes)
+        for key in point.deleted:
+            partitions.pop(key, None)
+            ranges.pop(key, None)
+        for change in point.partitions:
+            partitions[change.key] = change
+            live = ranges.setdefault(change.key, {})
+            for start_offset in change.removed:
+                if live.pop(start_offset, None) is None:
+                    raise BackupFormatError(f"{point_key(header.number)} removes a range that does not exist")
+            live.update((each.start_offset, each) for each in change.ranges)
+    assert header is not None
+    for key, partition in partitions.items():
+        ordered = tuple(sorted(ranges[key].values(), key=START_OFFSET))
+        if any(first.end_offset > second.start_offset for first, second in pairwise(ordered)):
+            raise BackupFormatError(f"{point_key(header.number)} has ranges that overlap")
+        partitions[key] = replace(partition, ranges=ordered, removed=())
+    return BackupState(header, partitions, sizes)
+
+
+def _check_order(before: PointHeader | None, header: PointHeader) -> None:
+    if before is None:
+        fits = header.is_full
+    else:
+        fits = (header.number, header.base, header.generation) == (before.number + 1, before.base, before.generation)
+    if not fits:
+        raise BackupFormatError(f"{point_key(header.number)} does not continue the points before it")
+
+
+def _difference(old: PartitionBackup | None, new: PartitionBackup) -> PartitionBackup:
+    if old is None:
+        return new
+    if new.ranges[: len(old.ranges)] == old.ranges:
+        return replace(new, ranges=new.ranges[len(old.ranges) :])
+    old_ranges, new_ranges = set(old.ranges), set(new.ranges)
+    return replace(
+        new,
+        ranges=tuple(each for each in new.ranges if each not in old_ranges),
+        removed=tuple(each.start_offset for each in old.ranges if each not in new_ranges),
+    )
+
+
+def _data_keys(partitions: Iterable[PartitionBackup]) -> set[str]:
+    return {each.key for partition in partitions for each in partition.ranges}
+
+
+def _sizes(state: BackupState, partitions: Iterable[PartitionBackup]) -> dict[str, int]:
+    return {key: state.object_sizes[key] for key in sorted(_data_keys(partitions))}
