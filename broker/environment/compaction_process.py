@@ -9,7 +9,6 @@ from __future__ import annotations
 import fcntl
 import os
 import select
-import signal
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -17,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from broker.environment.child_priority import lower_priority
 from protocol.errors import StorageError
 from storage.compaction.compact import compact
 from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, frame_message
@@ -27,30 +27,16 @@ from storage.leftovers import remove_cleaned
 CHANNEL: Final = 0
 """The standard input is one end of a pair of sockets."""
 NICENESS: Final = 10
-MEMORY_SCORE: Final = 500
-"""When memory runs out, the OOM killer should choose this process rather than the node."""
 
 _REQUESTS: Final = msgspec.msgpack.Decoder(CompactionJob | float)
 
 
 def main() -> int:
-    _lower_priority()
+    lower_priority(NICENESS)
     while True:
         request = _receive()
         if isinstance(request, CompactionJob):
             _run_job(request)
-
-
-def _lower_priority() -> None:
-    # The node decides when this process ends, even if all processes of a service get the signal.
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
-    os.nice(NICENESS)
-    # With autogrouping, a nice value only counts within a session, and this process has its own session.
-    with suppress(OSError), open("/proc/self/autogroup", "w", encoding="ascii") as group:
-        group.write(str(NICENESS))
-    with suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as score:
-        score.write(str(MEMORY_SCORE))
 
 
 def _run_job(job: CompactionJob) -> None:

@@ -28,6 +28,7 @@ from storage.files import DiskFiles, Files
 
 if TYPE_CHECKING:
     from broker.environment.compactors import Compactor
+    from broker.environment.store_clients import StoreClient
 
 T = TypeVar("T")
 
@@ -83,6 +84,18 @@ def _compactor_process(environment: Environment) -> Compactor:
     return CompactorProcess(environment)
 
 
+def _local_store_client(environment: Environment) -> StoreClient:
+    from broker.environment.local_store_client import LocalStoreClient
+
+    return LocalStoreClient(environment)
+
+
+def _process_store_client(environment: Environment) -> StoreClient:
+    from broker.environment.store_clients import ProcessStoreClient
+
+    return ProcessStoreClient(environment)
+
+
 class Environment(NamedTuple):
     clock: Clock
     random: Random
@@ -90,6 +103,8 @@ class Environment(NamedTuple):
     executor: Executor
     new_compactor: Callable[[Environment], Compactor] = _local_compactor
     """Creates a log compactor for this environment."""
+    new_store_client: Callable[[Environment], StoreClient] = _local_store_client
+    """Creates a client that runs jobs on object stores. A node needs at most one."""
 
 
 class SystemClock:
@@ -184,4 +199,5 @@ class ThreadExecutor:
 
 
 def real_environment(threads: int = EXECUTOR_THREADS) -> Environment:
-    return Environment(SystemClock(), SystemRandom(), DiskFiles(), ThreadExecutor(threads), _compactor_process)
+    executor = ThreadExecutor(threads)
+    return Environment(SystemClock(), SystemRandom(), DiskFiles(), executor, _compactor_process, _process_store_client)

@@ -1,0 +1,201 @@
+"""Runs jobs on object stores (`storage/remote/jobs.py`) in the node's I/O process.
+
+The store's library brings threads and buffers, and TLS, compression and encryption take CPU time. So all of that runs
+in a child process (`store_process.py`), which starts with the first job and is stopped when idle. A job gets open file
+descriptors instead of paths, because the node renames and deletes files meanwhile. No record passes through the node's
+event loop.
+
+With simulated files and time, `local_store_client.py` runs the same jobs in this process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+import itertools
+import logging
+import signal
+import socket
+import subprocess
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+
+from broker.environment.child_process import start_child_process
+from broker.environment.store_channel import NodeChannel
+from storage.remote.errors import StoreError, StoreProcessError
+
+if TYPE_CHECKING:
+    from broker.environment.environment import Environment
+    from storage.files import File
+    from storage.remote.jobs import StoreJob
+    from storage.remote.location import StoreLocation
+
+T = TypeVar("T")
+
+COMMAND: Final = "store-for-node"
+"""The internal command that starts the I/O process."""
+IDLE_S: Final = 300.0
+
+logger: Final = logging.getLogger(__name__)
+
+
+class Lane(enum.Enum):
+    """Each lane has its own concurrency limit, so that slow jobs of one kind delay no other kind."""
+
+    READ = "read"
+    COPY = "copy"
+    BACKUP = "backup"
+    CONTROL = "control"
+    """Small requests: deletions, listings and checks."""
+
+
+CONCURRENCY: Final = {Lane.READ: 4, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4}
+"""An upload buffers up to three parts, and a read one chunk. These limits bound the memory of the I/O process."""
+
+
+class StoreClient(Protocol):
+    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+        """Runs the job once, when its lane has a free slot, and returns its result. Raises StoreError.
+
+        Callers limit the number of their waiting jobs, and retry. A failed or cancelled job may still write to the
+        store later.
+        """
+        ...
+
+    async def close(self) -> None:
+        """Fails the running jobs and all later ones."""
+        ...
+
+
+def lane_slots() -> dict[Lane, asyncio.Semaphore]:
+    return {lane: asyncio.Semaphore(limit) for lane, limit in CONCURRENCY.items()}
+
+
+def closed_error() -> StoreProcessError:
+    return StoreProcessError("the node is stopping")
+
+
+class ProcessStoreClient:
+    def __init__(self, environment: Environment, idle_s: float = IDLE_S) -> None:
+        # Its own thread, so that busy disks do not delay the start of the process.
+        self._executor = environment.executor.lane("store-process")
+        self._idle_s = idle_s
+        self._slots = lane_slots()
+        self._job_ids = itertools.count()
+        self._results: dict[int, asyncio.Future[Any]] = {}
+        self._process: subprocess.Popen[bytes] | None = None
+        self._channel: NodeChannel | None = None
+        self._starting: asyncio.Task[None] | None = None
+        self._stopping: set[asyncio.Task[None]] = set()
+        self._idle_timer: asyncio.TimerHandle | None = None
+        self._is_closed = False
+
+    @property
+    def pid(self) -> int | None:
+        return None if self._process is None else self._process.pid
+
+    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+        slots, job_id = self._slots[lane], next(self._job_ids)
+        await slots.acquire()
+        try:
+            channel = await self._connect()
+            channel.send((job_id, lane.value, location, job), files)
+        except BaseException:
+            slots.release()
+            raise
+        result = self._results[job_id] = asyncio.get_running_loop().create_future()
+        # The slot stays taken until the job ends, even if its caller is cancelled.
+        result.add_done_callback(lambda _: slots.release())
+        await self._wait(channel, job_id, result)
+        outcome = result.result()
+        if isinstance(outcome, StoreError):
+            raise outcome
+        return cast(T, outcome)
+
+    async def _wait(self, channel: NodeChannel, job_id: int, result: asyncio.Future[Any]) -> None:
+        try:
+            await asyncio.shield(result)
+        except asyncio.CancelledError:
+            if channel is self._channel and not result.done():
+                channel.send(job_id)
+            raise
+
+    async def _connect(self) -> NodeChannel:
+        if self._channel is None and not self._is_closed:
+            if self._starting is None:
+                self._starting = asyncio.create_task(self._start())
+                self._starting.add_done_callback(self._started)
+            await asyncio.shield(self._starting)
+        if self._is_closed:
+            raise closed_error()
+        if self._channel is None:
+            raise StoreProcessError("the I/O process exited at its start; see its standard error")
+        return self._channel
+
+    async def _start(self) -> None:
+        try:
+            ours, theirs = socket.socketpair()
+            with theirs:
+                try:
+                    self._process = await self._executor.run(start_child_process, COMMAND, theirs)
+                except BaseException:
+                    ours.close()
+                    raise
+        except OSError as error:
+            raise StoreProcessError(f"the I/O process cannot be started: {error}") from None
+        self._channel = NodeChannel(ours, self._receive, self._stop)
+        self._restart_idle_timer()
+
+    def _started(self, task: asyncio.Task[None]) -> None:
+        self._starting = None
+        if not task.cancelled():
+            task.exception()  # All callers may have been cancelled.
+
+    def _receive(self, job_id: int, outcome: object) -> None:
+        self._results.pop(job_id).set_result(outcome)
+        if not self._results:
+            self._restart_idle_timer()
+
+    def _restart_idle_timer(self) -> None:
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+        self._idle_timer = asyncio.get_running_loop().call_later(self._idle_s, self._stop_if_idle)
+
+    def _stop_if_idle(self) -> None:
+        if not self._results:
+            self._stop()
+
+    def _stop(self) -> None:
+        """Ends the process and fails its jobs. The next job starts a new process."""
+        if self._process is None or self._channel is None:
+            return
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+        self._channel.close()
+        task = asyncio.create_task(self._reap(self._process, list(self._results.values())))
+        self._stopping.add(task)
+        task.add_done_callback(self._stopping.discard)
+        self._process, self._channel, self._results = None, None, {}
+
+    async def _reap(self, process: subprocess.Popen[bytes], results: list[asyncio.Future[Any]]) -> None:
+        # The jobs fail only once the process is gone, so that it no longer writes to their files.
+        process.kill()
+        code = await self._executor.run(process.wait)
+        if results and not self._is_closed:
+            logger.warning("%s during %d jobs", _describe_exit(code), len(results))
+        for result in results:
+            result.set_result(closed_error() if self._is_closed else StoreProcessError(_describe_exit(code)))
+
+    async def close(self) -> None:
+        self._is_closed = True
+        if self._starting is not None:
+            await asyncio.wait([self._starting])
+        self._stop()
+        if self._stopping:
+            await asyncio.wait(self._stopping)
+
+
+def _describe_exit(code: int) -> str:
+    if code >= 0:
+        return f"the I/O process exited with {code}"
+    return f"the I/O process was killed by {signal.Signals(-code).name}"

@@ -1,0 +1,89 @@
+"""The child process that runs a node's jobs on object stores. `store_clients.py` starts it.
+
+The main thread receives jobs, and each lane's threads run them. The node limits their number. When the node dies, the
+process reads end of file and exits at once.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Final
+
+from broker.environment.child_priority import lower_priority
+from broker.environment.store_channel import ProcessChannel
+from storage.files import DiskFile
+from storage.remote.errors import StoreError
+from storage.remote.jobs import StoreJob, run_job
+from storage.remote.location import StoreLocation
+from storage.remote.object_store import ObjectStore
+from storage.remote.opening import open_store
+
+NICENESS: Final = 10
+_MAX_THREADS_PER_LANE: Final = 64
+
+
+def main() -> int:
+    lower_priority(NICENESS)
+    channel = ProcessChannel(socket.socket(fileno=0))
+    runner = _JobRunner(channel)
+    while True:
+        try:
+            message, descriptors = channel.receive()
+        except (EOFError, OSError):
+            os._exit(0)
+        except Exception as error:
+            os.write(2, f"The I/O process cannot receive a job: {error!r}\n".encode())
+            os._exit(1)
+        if isinstance(message, int):
+            runner.cancel(message)
+        else:
+            job_id, lane, location, job = message
+            runner.start(job_id, lane, location, job, [DiskFile(f"descriptor {each}", each) for each in descriptors])
+
+
+class _JobRunner:
+    def __init__(self, channel: ProcessChannel) -> None:
+        self._channel = channel
+        self._lanes: dict[str, ThreadPoolExecutor] = {}
+        self._stores: dict[StoreLocation, ObjectStore] = {}
+        self._stores_lock = threading.Lock()
+        self._files: dict[int, list[DiskFile]] = {}
+        self._files_lock = threading.Lock()
+
+    def start(self, job_id: int, lane: str, location: StoreLocation, job: StoreJob[Any], files: list[DiskFile]) -> None:
+        if lane not in self._lanes:
+            self._lanes[lane] = ThreadPoolExecutor(_MAX_THREADS_PER_LANE, lane)
+        self._files[job_id] = files
+        self._lanes[lane].submit(self._run, job_id, location, job)
+
+    def cancel(self, job_id: int) -> None:
+        """Makes the job fail at its next use of a file. A thread cannot be interrupted."""
+        with self._files_lock:
+            for file in self._files.get(job_id, ()):
+                file.revoke()
+
+    def _run(self, job_id: int, location: StoreLocation, job: StoreJob[Any]) -> None:
+        try:
+            outcome = run_job(job, self._store(location), self._files[job_id])
+        except StoreError as error:
+            outcome = error
+        except BaseException as error:  # A panic in the store's library is no Exception.
+            outcome = StoreError(f"{type(job).__name__} failed: {error!r}")
+        with self._files_lock:
+            for file in self._files.pop(job_id):
+                file.close()
+        try:
+            self._channel.send(job_id, outcome)
+        except OSError:
+            os._exit(0)
+        except Exception as error:
+            self._channel.send(job_id, StoreError(f"the result of {type(job).__name__} cannot be sent: {error!r}"))
+
+    def _store(self, location: StoreLocation) -> ObjectStore:
+        with self._stores_lock:
+            if location not in self._stores:
+                self._stores[location] = open_store(location)
+            return self._stores[location]

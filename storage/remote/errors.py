@@ -1,0 +1,48 @@
+"""The errors of object stores. Each has a message of one line, and can be pickled."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+
+class StoreError(Exception):
+    """A request to an object store failed. A failed write may still take effect, even later."""
+
+    retriable: ClassVar[bool] = False
+    """Whether the same request may succeed soon, without a change by an operator."""
+
+
+class StoreUnavailableError(StoreError):
+    """A timeout, a broken connection, throttling or a server error."""
+
+    retriable = True
+
+
+class StoreProcessError(StoreUnavailableError):
+    """The node's I/O process died during the job, or cannot be started."""
+
+
+class StoreAccessError(StoreError):
+    """The bucket does not exist, or the region, the credentials or their permissions are wrong."""
+
+
+class ObjectNotFoundError(StoreError):
+    """The bucket exists, but the object does not."""
+
+
+class ObjectExistsError(StoreError):
+    """A conditional create found an object. It may be the caller's own, from an attempt whose response was lost."""
+
+
+class CorruptObjectError(StoreError):
+    """An object is too short, or cannot be decoded."""
+
+
+class LocalFileError(StoreError):
+    """A job cannot read or write one of the node's files, for example because it was deleted or truncated."""
+
+    retriable = True
+
+
+class InvalidLocationError(ValueError):
+    """A URL or a group of settings does not describe an object store."""

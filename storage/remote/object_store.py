@@ -1,0 +1,51 @@
+"""The blocking interface of an object store. An event loop must not call it: see `jobs.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple, Protocol
+
+from protocol.wire import Buffer
+
+
+class ObjectInfo(NamedTuple):
+    key: str
+    size: int
+    modified_ms: int
+
+
+class ObjectStore(Protocol):
+    """Keys are relative to the prefix of the store's location, with `/` between their parts.
+
+    All methods raise StoreError, and are thread-safe. An object appears whole or not at all, and is durable when the
+    write returns.
+    """
+
+    def put(self, key: str, parts: Iterable[Buffer]) -> int:
+        """Creates or replaces an object, with bounded memory, and returns its size.
+
+        The store may keep a part after it has asked for the next. An exception from `parts` is raised unchanged.
+        """
+        ...
+
+    def create(self, key: str, data: Buffer) -> None:
+        """Creates a small object, or raises ObjectExistsError. Some S3 servers ignore the condition."""
+        ...
+
+    def get(self, key: str) -> bytes: ...
+
+    def get_range(self, key: str, position: int, size: int) -> Buffer:
+        """Returns exactly `size` bytes. Raises CorruptObjectError if the object ends before them."""
+        ...
+
+    def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
+        """Yields the objects whose keys begin with `prefix` and sort after `start_after`, in any order."""
+        ...
+
+    def delete(self, keys: Iterable[str]) -> None:
+        """Deletes objects. A missing one is no error."""
+        ...
+
+    def copy(self, source: str, target: str) -> None:
+        """Copies an object within the store, and replaces the target."""
+        ...
