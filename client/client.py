@@ -11,7 +11,8 @@ from __future__ import annotations
 import socket
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, NamedTuple, TypeVar
 
 from client.address_overrides import resolve_override
@@ -125,6 +126,18 @@ class Client:
     def request_timeout_ms(self) -> int:
         """The value for the timeout field of requests."""
         return round(self._settings.request_timeout_s * 1000)
+
+    @contextmanager
+    def timeout(self, seconds: float) -> Iterator[None]:
+        """Lowers the timeouts of calls and requests for the duration of a `with` statement."""
+        api_s, request_s = self._settings.api_timeout_s, self._settings.request_timeout_s
+        self._settings = self._settings._replace(
+            api_timeout_s=min(api_s, seconds), request_timeout_s=min(request_s, seconds)
+        )
+        try:
+            yield
+        finally:
+            self._settings = self._settings._replace(api_timeout_s=api_s, request_timeout_s=request_s)
 
     def retry(self, attempt: Callable[[], T]) -> T:
         """Calls `attempt` until it succeeds or fails with a non-retriable error, and returns its result.

@@ -34,11 +34,15 @@ def describe_brokers(client: Client, *, include_fenced: bool = False) -> list[Br
     return client.retry(attempt)
 
 
-def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, dict[int, list[str]]]:
-    """Returns the state of the quorum and the voters' endpoints, if the cluster reports them."""
+def describe_quorum_request() -> DescribeQuorumRequest:
     partition = DescribeQuorumRequest.PartitionData(partition_index=0)
     topic = DescribeQuorumRequest.TopicData(topic_name=METADATA_TOPIC_NAME, partitions=[partition])
-    request = DescribeQuorumRequest(topics=[topic])
+    return DescribeQuorumRequest(topics=[topic])
+
+
+def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, dict[int, list[str]]]:
+    """Returns the state of the quorum and the voters' endpoints, if the cluster reports them."""
+    request = describe_quorum_request()
 
     def attempt() -> tuple[Quorum, dict[int, list[str]]]:
         response = client.ask(request, DescribeQuorumResponse, CONTROLLER if of_controllers else ANYONE)

@@ -22,6 +22,10 @@ class Directory(NamedTuple):
     sizes: dict[TopicPartition, int]
     """The replicas in it with their sizes."""
 
+    @property
+    def is_full(self) -> bool:
+        return bool(self.total_bytes) and self.usable_bytes == 0
+
 
 def describe_log_dirs(
     client: Client, brokers: Iterable[int], partitions: Collection[TopicPartition] | None = None

@@ -79,6 +79,7 @@ acl list
 acl remove User:alice
 cluster info
 cluster health
+cluster can-stop 2 --wait --timeout 10m
 cluster dirs
 cluster elect
 cluster upgrade --dry-run

@@ -420,6 +420,10 @@ class Node:
     def has_fault(self) -> bool:
         return self._fault is not None
 
+    @property
+    def is_stopping(self) -> bool:
+        return self._is_stopping
+
     def why_not_ready(self) -> str | None:
         """Returns the reason why this node cannot serve clients, or None."""
         if self._fault is not None:

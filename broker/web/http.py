@@ -85,8 +85,14 @@ class HttpResponse(NamedTuple):
 Handler = Callable[[], HttpResponse | Awaitable[HttpResponse]]
 
 
+class QueryHandler(NamedTuple):
+    """A handler that takes the query's parameters. The values of a repeated one are joined with commas."""
+
+    handle: Callable[[Mapping[str, str]], HttpResponse | Awaitable[HttpResponse]]
+
+
 class HttpServer:
-    def __init__(self, handlers: Mapping[str, Handler], clock: Clock, executor: Executor) -> None:
+    def __init__(self, handlers: Mapping[str, Handler | QueryHandler], clock: Clock, executor: Executor) -> None:
         """`handlers` maps paths to functions."""
         self.handlers = handlers
         self.clock = clock
@@ -267,14 +273,14 @@ class _HttpConnection(asyncio.Protocol):
             paths = ", ".join(self._server.handlers)
             response = HttpResponse(404, f"there is: {paths}\n".encode())
         else:
-            response = await self._call_handler(path, handler)
+            response = await self._call_handler(path, handler, request.target)
             if isinstance(response.body, Blocks):
                 response = await _negotiate_encoding(response, response.body, request.headers)
         await self._send(response, with_body=method == b"GET")
 
-    async def _call_handler(self, path: str, handler: Handler) -> HttpResponse:
+    async def _call_handler(self, path: str, handler: Handler | QueryHandler, target: bytes) -> HttpResponse:
         try:
-            response = handler()
+            response = handler.handle(_query_of(target)) if isinstance(handler, QueryHandler) else handler()
             return response if isinstance(response, HttpResponse) else await response
         except Exception:
             logger.exception("the request for %s failed", path)
@@ -355,6 +361,13 @@ def _path_of(target: bytes) -> str:
     if not text.startswith("/"):
         text = "/" + text.partition("://")[2].partition("/")[2]
     return text
+
+
+def _query_of(target: bytes) -> dict[str, str]:
+    from urllib.parse import parse_qs  # few requests have a query
+
+    query = parse_qs(target.decode("latin-1").partition("?")[2], keep_blank_values=True)
+    return {name: ",".join(values) for name, values in query.items()}
 
 
 async def _negotiate_encoding(

@@ -89,6 +89,12 @@ def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> 
         _print_lines(rows, form)
 
 
+def note(text: str, form: OutputFormat) -> None:
+    """Prints a sentence that explains the rows, or their absence. It goes to standard error if a program reads them."""
+    sys.stdout.flush()
+    print(escape(text), file=sys.stdout if form is OutputMode.TABLE else sys.stderr)
+
+
 def show_details(
     things: Iterable[Row], facts: Sequence[Column], lists: Mapping[str, Sequence[Column]], form: OutputFormat
 ) -> None:

@@ -2,6 +2,7 @@
 
 `/metrics` imports its dependencies on the first scrape, off the event loop. `/healthz` reports that the process and its
 event loop are alive, `/readyz` whether the node serves clients, and `/diagnosis` has facts for the diagnostic commands.
+`broker/web/can_stop.py` has the routes that gate a restart.
 Counterpart: the JMX exporter's agent; the health routes follow Kubernetes conventions.
 """
 
@@ -9,13 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Clock, Environment, Executor
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all
-from broker.web.http import Blocks, Handler, HttpResponse, HttpServer
+from broker.web.http import Blocks, Handler, HttpResponse, HttpServer, QueryHandler
 from config.checks import BUILT_IN
 from config.node_config import METRICS_PORT, NodeConfig
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
     from broker.environment.environment import Clock
     from broker.node.node import Node
+    from broker.web.can_stop import StopRoutes
     from broker.web.metrics.node_samples import NodeSamples
 
 logger = logging.getLogger(__name__)
@@ -85,16 +87,19 @@ class MetricsListener:
         self._config = config
         self._environment = environment
         self._clock, self._executor = environment.clock, environment.executor
-        handlers: dict[str, Handler] = {
+        handlers: dict[str, Handler | QueryHandler] = {
             "/metrics": self._metrics,
             "/healthz": self._healthz,
             "/readyz": self._readyz,
             "/v1/status/ready": self._readyz,
             "/diagnosis": self._diagnosis,
+            "/can-stop": QueryHandler(self._can_stop),
+            "/stop-intent": QueryHandler(self._stop_intent),
         }
         self.http = HttpServer(handlers, environment.clock, environment.executor)
         self._bound: list[socket.socket] = []
         self._gatherer: NodeSamples | None = None
+        self._stop_routes: StopRoutes | None = None
         self._metrics_page = SharedPage(self._make_metrics, self._clock, self._executor)
         self._diagnosis_page = SharedPage(self._make_diagnosis, self._clock, self._executor)
 
@@ -147,6 +152,19 @@ class MetricsListener:
         reason = self._node.why_not_ready()
         return HttpResponse(200, b"ready\n") if reason is None else HttpResponse(503, f"{reason}\n".encode())
 
+    async def _can_stop(self, query: Mapping[str, str]) -> HttpResponse:
+        return await (await self._load_stop_routes()).can_stop(query)
+
+    async def _stop_intent(self, query: Mapping[str, str]) -> HttpResponse:
+        return (await self._load_stop_routes()).stop_intent(query)
+
+    async def _load_stop_routes(self) -> StopRoutes:
+        if self._stop_routes is None:
+            stop_routes = await self._executor.run(_import_stop_routes)
+            # Another request may have created them meanwhile.
+            self._stop_routes = self._stop_routes or stop_routes(self._node, self._config.node_id, self._environment)
+        return self._stop_routes
+
     # The pages.
 
     async def _metrics(self) -> HttpResponse:
@@ -177,6 +195,12 @@ def _import_node_samples() -> type[NodeSamples]:
     from broker.web.metrics.node_samples import NodeSamples
 
     return NodeSamples
+
+
+def _import_stop_routes() -> type[StopRoutes]:
+    from broker.web.can_stop import StopRoutes
+
+    return StopRoutes
 
 
 def _import_diagnosis() -> Callable[[Node, int, Clock], Awaitable[tuple[list[bytes], float]]]:
