@@ -12,7 +12,7 @@ PACKAGES := admin barnabas broker client commands config fsck gateway protocol r
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: bench-groups churn directories zookeeper discovery pythons fuzz
+.PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz
 
 help:
 	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
@@ -26,7 +26,7 @@ help:
 	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
 	@echo "make long       run the tests that are too slow for every change (an hour)"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
-	@echo "make bench      compare the speed with Apache Kafka's (80 minutes)"
+	@echo "make bench      compare the speed with Apache Kafka's (80 minutes); make bench-capacity, per core (9 minutes)"
 	@echo
 	@echo "make docs       regenerate the generated pages, and config/attributes.py"
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
@@ -128,6 +128,9 @@ kafka-tests: setup
 
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)
+
+bench-capacity: setup
+	$(BIN)/python -m bench.capacity --write $(CAPACITY)
 
 churn: setup
 	$(BIN)/python -m bench.churn $(CHURN)

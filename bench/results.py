@@ -136,10 +136,10 @@ def _line(what: str, figure: Figure, known: Mapping[str, object], name: str, not
 
 
 def median_and_spread(values: Sequence[float]) -> str:
-    return f"{_round(statistics.median(values))} ({_round(min(values))}–{_round(max(values))})"
+    return f"{three_digits(statistics.median(values))} ({three_digits(min(values))}–{three_digits(max(values))})"
 
 
-def _round(value: float) -> str:
+def three_digits(value: float) -> str:
     """Returns three significant digits, without an exponent for large values."""
     text = f"{value:.3g}"
     return f"{float(text):,.0f}" if "e+" in text else text

@@ -1,0 +1,123 @@
+"""CPU time per request on one core, beside Apache Kafka or another checkout of Barnabas.
+
+    python -m bench.capacity                                       all rows, beside Apache Kafka
+    python -m bench.capacity --write                               the same, and update the published figures
+    python -m bench.capacity --rows lz4 heartbeat --peer ../old    some rows, beside another checkout
+    python -m bench.capacity --rows "fetch 1 MB" --peer none --rounds 1 --seconds 30       for a profiler
+
+bench/CAPACITY.md describes the method. It needs Linux, and a C compiler for the floors.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+from bench.capacity.brokers import Broker
+from bench.capacity.floor import compile_floor
+from bench.capacity.measure import Plan, measure
+from bench.capacity.results import BARNABAS, KAFKA, RowResult, progress_line, publish, summary_line
+from bench.capacity.rows import ROWS, Row
+from bench.results import Conditions
+from tests.support.node import ROOT
+
+ROW_OVERHEAD_S: Final = 1.8
+"""Setting a row up, checking its rounds and removing its topics, on average."""
+FOLLOWERS_START_S: Final = 15.0
+WARM_UP_RESERVED_S: Final = 3.5
+"""Kept back for each later row's warm-up."""
+WARM_UP_MIN_S: Final = 1.5
+
+
+def _parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.capacity", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--rows", nargs="+", default=[], metavar="TEXT", help="only rows with this name, or else with this text in it")
+    add("--list", action="store_true", help="print the names of the rows, and measure nothing")
+    add("--peer", default=KAFKA, help="kafka (the default), none, or the directory of another checkout")
+    add("--rounds", type=int, default=5)
+    add("--seconds", type=float, default=0.4, help="the length of a round")
+    add("--warm-up", type=float, default=25, metavar="SECONDS", help="the JVM's longest warm-up for one row")
+    add("--minutes", type=float, default=8.5, help="warm-ups are cut short so that the run ends in this time")
+    add("--no-floor", action="store_true", help="do not measure the floors")
+    add("--write", action="store_true", help="store the rows, and regenerate the pages that show them")
+    add("--directory", type=Path, help="the parent of the brokers' data; by default the temporary directory")
+    options = parser.parse_args(arguments)
+    if options.write and options.peer != KAFKA:
+        parser.error("--write needs Apache Kafka as the peer")
+    if options.peer not in (KAFKA, "none") and not Path(options.peer, "broker").is_dir():
+        parser.error(f"--peer: {options.peer} is not a checkout of Barnabas")
+    for text in options.rows:
+        if not select_rows([text]):
+            parser.error(f"--rows: no row has {text!r} in its name; --list prints the names")
+    return options
+
+
+def select_rows(texts: Sequence[str]) -> list[Row]:
+    parts = set(texts) - {row.name for row in ROWS}
+    return [row for row in ROWS if not texts or row.name in texts or any(part in row.name for part in parts)]
+
+
+def _warm_up_max_s(options: argparse.Namespace, remaining: Sequence[Row], seconds_left: float) -> float:
+    """Returns the time that the first of the remaining rows may take from the others."""
+    rounds_s = (options.rounds + 0.25) * options.seconds * 2.25
+    needed_s = len(remaining) * (rounds_s + ROW_OVERHEAD_S) + (len(remaining) - 1) * WARM_UP_RESERVED_S
+    if remaining[0].measured_node == 1 and remaining[-1].nodes > 1:
+        needed_s += FOLLOWERS_START_S
+    return float(min(options.warm_up, max(WARM_UP_MIN_S, seconds_left - needed_s)))
+
+
+def _say(text: str) -> None:
+    sys.stdout.write(text + "\n")
+    sys.stdout.flush()
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    options = _parse_arguments(arguments)
+    rows = select_rows(options.rows)
+    if options.list:
+        _say("\n".join(row.name for row in rows))
+        return 0
+    deadline = time.monotonic() + options.minutes * 60
+    conditions = Conditions.now(options.rounds, options.seconds)
+    results: dict[str, RowResult] = {}
+    with ExitStack() as stack:
+        temporary = tempfile.TemporaryDirectory(prefix="barnabas-capacity-", dir=options.directory)
+        directory = Path(stack.enter_context(temporary))
+        brokers = [Broker(BARNABAS, directory / BARNABAS, ROOT)]
+        if options.peer == KAFKA:
+            brokers.append(Broker(KAFKA, directory / KAFKA, None))
+        elif options.peer != "none":
+            brokers.append(Broker("peer", directory / "peer", Path(options.peer).resolve()))
+        for broker in brokers:
+            stack.callback(broker.kill)
+            broker.launch()
+        floor_program = None if options.no_floor else compile_floor(directory)
+        for broker in brokers:
+            broker.wait_until_ready()
+            _say(f"{broker.name} has process id {broker.nodes[0].pid}")
+        for index, row in enumerate(rows):
+            warm_up_max_s = _warm_up_max_s(options, rows[index:], deadline - time.monotonic())
+            series = measure(row, brokers, Plan(options.rounds, options.seconds, warm_up_max_s, floor_program))
+            results[row.name] = RowResult(conditions, round(os.getloadavg()[0], 1), series)
+            _say(progress_line(row.name, results[row.name]))
+            if options.write:
+                publish(results)
+    if len(brokers) > 1:
+        _say(summary_line(results))
+    return 0
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Stops the brokers too.
+    sys.exit(main())

@@ -1,0 +1,154 @@
+"""The brokers under measurement: a checkout of Barnabas or Apache Kafka, started from the same properties."""
+
+from __future__ import annotations
+
+import os
+import ssl
+import subprocess
+import sys
+import time
+from collections.abc import Set
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from bench.servers import answers, cpu_clock_s
+from tests.support.apache_kafka import CLUSTER_ID, LOGS_ERRORS, MEASURED
+from tests.support.certificates import Authority
+from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
+from tests.support.key_stores import key_store, properties_of
+from tests.support.ports import free_ports
+
+START_TIMEOUT_S: Final = 180.0
+PROPERTIES: Final = {
+    "controller.listener.names": "CONTROLLER",
+    "inter.broker.listener.name": "PLAINTEXT",
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+    "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+    "listener.name.sasl.scram-sha-256.sasl.jaas.config": (
+        "org.apache.kafka.common.security.scram.ScramLoginModule required;"
+    ),
+    "group.initial.rebalance.delay.ms": "0",
+    "offsets.topic.num.partitions": "3",
+    "offsets.topic.replication.factor": "1",
+    "transaction.state.log.num.partitions": "3",
+    "transaction.state.log.replication.factor": "1",
+    "transaction.state.log.min.isr": "1",
+    "share.coordinator.state.topic.num.partitions": "3",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+    # A row writes gigabytes, which must be gone before the next row.
+    "log.initial.task.delay.ms": "1000",
+    "log.segment.delete.delay.ms": "0",
+}
+
+
+class Process:
+    """A server process, with its CPU time and its cores."""
+
+    def __init__(self, command: list[str], log_file: Path, cwd: Path | None = None) -> None:
+        self.log_file = log_file
+        with log_file.open("ab") as log:
+            self._process = subprocess.Popen(command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.pid = self._process.pid
+
+    def _threads(self) -> list[Path]:
+        return list(Path(f"/proc/{self.pid}/task").iterdir())
+
+    def pin(self, cores: Set[int]) -> None:
+        for thread in self._threads():
+            with suppress(ProcessLookupError):
+                os.sched_setaffinity(int(thread.name), cores)
+
+    def cpu_s(self) -> float:
+        return cpu_clock_s(self.pid)
+
+    def compiler_cpu_s(self) -> float:
+        """Returns the part of the CPU time that a JVM's just-in-time compilers used."""
+        nanoseconds = 0
+        for thread in self._threads():
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if "CompilerThre" in (thread / "comm").read_text():
+                    nanoseconds += int((thread / "schedstat").read_text().split()[0])
+        return nanoseconds / 1e9
+
+    def check_running(self) -> None:
+        if self._process.poll() is not None:
+            raise RuntimeError(f"exit code {self._process.returncode}\n{self.log_file.read_text()[-4000:]}")
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+
+class Broker:
+    """Node 1 is broker and controller, and serves all requests. Followers are added for the rows that need them."""
+
+    def __init__(self, name: str, directory: Path, checkout: Path | None) -> None:
+        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none."""
+        self.name = name
+        self.is_jvm = checkout is None
+        self.nodes: list[Process] = []
+        self.port, self.tls_port, self.sasl_port, self._controller_port = free_ports(4)
+        self._directory = directory
+        self._checkout = checkout
+        self._ports: list[int] = []
+        directory.mkdir(parents=True)
+        (directory / "key.p12").write_bytes(key_store(Authority().issue()))
+
+    def tls_context(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+        return context
+
+    def launch(self) -> None:
+        listeners = {"PLAINTEXT": self.port, "SSL": self.tls_port, "SASL": self.sasl_port}
+        self._launch("broker,controller", {**listeners, "CONTROLLER": self._controller_port}, "--standalone")
+
+    def launch_follower(self) -> None:
+        self._launch("broker", {"PLAINTEXT": free_ports(1)[0]}, "--no-initial-controllers")
+
+    def _launch(self, roles: str, ports: dict[str, int], format_flag: str) -> None:
+        node_id = len(self.nodes) + 1
+        listeners = ",".join(f"{name}://127.0.0.1:{port}" for name, port in ports.items())
+        properties = {
+            **PROPERTIES,
+            **properties_of(self._directory, "key.p12", None),
+            "process.roles": roles,
+            "node.id": str(node_id),
+            "listeners": listeners,
+            "advertised.listeners": listeners,
+            "controller.quorum.bootstrap.servers": f"127.0.0.1:{self._controller_port}",
+            "log.dirs": str(self._directory / f"data{node_id}"),
+        }
+        file = self._directory / f"node{node_id}.properties"
+        file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
+        if self.is_jvm:
+            class_path = ["-cp", f"{logger_jar()}:{kafka_libs()}/*"]
+            tool = ["java", *QUICK, *class_path, "kafka.tools.StorageTool"]
+            # The compiler threads must not exit, or their CPU time could not be told from the rest.
+            options = ["-Xms1g", "-Xmx1g", *MEASURED, *LOGS_ERRORS, "-XX:-UseDynamicNumberOfCompilerThreads"]
+            serve = ["java", *options, *class_path, "kafka.Kafka"]
+        else:
+            tool = [sys.executable, "-m", "broker"]
+            serve = [*tool, "serve", "--no-environment"]
+        command = [*tool, "format", "-t", CLUSTER_ID, "-c", str(file), format_flag]
+        done = subprocess.run(command, cwd=self._checkout, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise RuntimeError(f"{self.name} cannot be formatted: {done.stdout}{done.stderr}")
+        self.nodes.append(Process([*serve, str(file)], self._directory / f"node{node_id}.log", self._checkout))
+        self._ports.append(ports["PLAINTEXT"])
+
+    def wait_until_ready(self) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_S
+        for node, port in zip(self.nodes, self._ports, strict=True):
+            while not answers(f"127.0.0.1:{port}"):
+                node.check_running()
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"{self.name} does not respond after {START_TIMEOUT_S:.0f} s")
+                time.sleep(0.05)
+
+    def kill(self) -> None:
+        for node in self.nodes:
+            node.kill()

@@ -1,0 +1,172 @@
+"""Stores the rounds in bench/capacity.json, and generates bench/CAPACITY.md and the figures of other pages from it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import geometric_mean, median
+from typing import Final
+
+import msgspec
+
+from bench.capacity.measure import FLOOR, Series
+from bench.capacity.rows import ROWS
+from bench.pages import ROOT, replace_section, wrap
+from bench.results import Conditions, median_and_spread, three_digits
+
+BARNABAS: Final = "barnabas"
+KAFKA: Final = "kafka"
+DATA: Final = Path("bench/capacity.json")
+PAGE: Final = Path("bench/CAPACITY.md")
+
+
+@dataclass(frozen=True)
+class RowResult:
+    conditions: Conditions
+    """At the start of the run. Its scale is the length of a round in seconds."""
+    load: float
+    """The load average at the end of the row."""
+    series: dict[str, Series]
+
+    def cpu_us(self, server: str) -> float:
+        return median(self.series[server].cpu_us)
+
+    @property
+    def ratio(self) -> float:
+        """Barnabas over its peer, rounded as it is printed."""
+        (peer,) = self.series.keys() - {BARNABAS, FLOOR}
+        return round(self.cpu_us(BARNABAS) / self.cpu_us(peer), 2)
+
+
+Results = Mapping[str, RowResult]
+
+
+def progress_line(name: str, result: RowResult) -> str:
+    parts = []
+    for server, series in result.series.items():
+        part = f"{server} {median_and_spread(series.cpu_us)} µs"
+        if server != FLOOR:
+            part += f", {three_digits(median(series.per_second))}/s"
+        if series.warm_up_s:
+            part += f", {'stable' if series.is_stable else 'NOT stable'} after {series.warm_up_s} s"
+        parts.append(part)
+    if len(result.series.keys() - {FLOOR}) > 1:
+        parts.append(f"ratio {result.ratio:.2f}")
+    return f"{name}: {'; '.join(parts)}"
+
+
+def _mean(results: Iterable[RowResult]) -> str:
+    return f"{geometric_mean(result.ratio for result in results):.2f}"
+
+
+def summary_line(results: Results) -> str:
+    text = f"The geometric mean of the ratios is {_mean(results.values())} for all {len(results)} rows"
+    basic = [results[row.name] for row in ROWS if row.is_basic and row.name in results]
+    if 0 < len(basic) < len(results):
+        text += f", and {_mean(basic)} for the {len(basic)} that repeat one request on one node without TLS"
+    return text + "."
+
+
+def load(root: Path = ROOT) -> dict[str, RowResult]:
+    path = root / DATA
+    return msgspec.json.decode(path.read_bytes(), type=dict[str, RowResult]) if path.exists() else {}
+
+
+def publish(measured: Results, root: Path = ROOT) -> None:
+    """Stores the measured rows, keeps the others, and regenerates the pages."""
+    known = {**load(root), **measured}
+    results = {row.name: known[row.name] for row in ROWS if row.name in known}
+    lines = (f" {msgspec.json.encode({name: result}).decode()[1:-1]}" for name, result in results.items())
+    (root / DATA).write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    for path, name, text in sections(results):
+        replace_section(root / path, name, text)
+
+
+def sections(results: Results) -> list[tuple[Path, str, str]]:
+    """Returns the page, the name and the text of each generated section."""
+    performance = Path("docs/performance.md")
+    return [
+        (Path("README.md"), "capacity", wrap(f"{_headline(results)} {_slower_sentence(results)}", bullet=True)),
+        (performance, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
+        (performance, "slower", _slower_table(results)),
+        (PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
+    ]
+
+
+def _kafka(results: Results) -> str:
+    return "Apache Kafka " + " and ".join(sorted({result.conditions.kafka for result in results.values()}))
+
+
+def _headline(results: Results) -> str:
+    return (
+        f"On one core, a request takes {_mean(results.values())} times the CPU time that it takes a warmed-up "
+        f"{_kafka(results)} (geometric mean of {len(results)} kinds of request)."
+    )
+
+
+def _slower(results: Results) -> list[tuple[str, RowResult]]:
+    return sorted(((name, each) for name, each in results.items() if each.ratio > 1), key=lambda row: -row[1].ratio)
+
+
+def _slower_sentence(results: Results) -> str:
+    names = [f'"{name}"' for name, _ in _slower(results)]
+    if not names:
+        return "Kafka is faster at none of them."
+    return f"Kafka is faster at {len(names)} of them: {', '.join(names)}."
+
+
+def _slower_table(results: Results) -> str:
+    if not (slower := _slower(results)):
+        return "Apache Kafka needs less CPU time in no row of the capacity benchmark."
+    lines = ["| request | CPU time, Barnabas over Apache Kafka |", "|---|---:|"]
+    return "\n".join(lines + [f"| {name} | {result.ratio:.2f} |" for name, result in slower])
+
+
+def _group_table(results: Results) -> str:
+    groups: dict[str, list[float]] = {}
+    for row in ROWS:
+        if row.name in results:
+            groups.setdefault(row.group, []).append(results[row.name].ratio)
+    lines = ["| requests | rows | CPU time, Barnabas over Apache Kafka |", "|---|---:|---:|"]
+    for group, ratios in groups.items():
+        ends = dict.fromkeys(f"{ratio:.2f}" for ratio in (min(ratios), max(ratios)))
+        lines.append(f"| {group} | {len(ratios)} | {' to '.join(ends)} |")
+    return "\n".join(lines)
+
+
+def _row_table(results: Results) -> str:
+    lines = [
+        f"| request | Barnabas, µs | {_kafka(results)}, µs | ratio | floor, µs | Barnabas, per second "
+        "| Kafka, per second | Kafka's warm-up, s | load |",
+        "|---|" + "---:|" * 8,
+    ]
+    for name, result in results.items():
+        ours, theirs = result.series[BARNABAS], result.series[KAFKA]
+        cells = [
+            name,
+            median_and_spread(ours.cpu_us),
+            median_and_spread(theirs.cpu_us),
+            f"{result.ratio:.2f}",
+            three_digits(result.cpu_us(FLOOR)) if FLOOR in result.series else "–",
+            *(three_digits(median(series.per_second)) for series in (ours, theirs)),
+            f"{theirs.warm_up_s}{'' if theirs.is_stable else ', cut short'}",
+            str(result.load),
+        ]
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
+def _conditions(results: Results) -> str:
+    runs: dict[Conditions, list[str]] = {}
+    for name, result in results.items():
+        runs.setdefault(result.conditions, []).append(name)
+    largest = max(runs.values(), key=len)
+    return "\n\n".join(
+        wrap(
+            f"{'Measured' if names is largest else '; '.join(names) + ': measured'} on {run.date} UTC at commit "
+            f"{run.commit}, with Python {run.python} on {run.cores} cores: {run.rounds} rounds of {run.scale} s. "
+            f"The load average before the run was {run.load}."
+        )
+        for run, names in sorted(runs.items(), key=lambda item: -len(item[1]))
+    )
