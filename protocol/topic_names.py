@@ -15,6 +15,8 @@ from typing import Final
 from protocol.ids import METADATA_TOPIC_NAME
 
 INTERNAL_TOPICS: Final = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
+REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
+"""As in Kafka, clients see it as an ordinary topic."""
 CLUSTER_METADATA_TOPIC: Final = METADATA_TOPIC_NAME
 MAX_NAME_LENGTH: Final = 249
 

@@ -30,9 +30,16 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     deletes_old_segments: bool = True
     """Whether cleanup.policy has `delete`."""
     is_tiered: bool = False
-    """Whether remote.storage.enable is set. Apache Kafka may then have moved the oldest segments to remote storage,
-    and finds them by the log start offset and the leader epochs. It deletes those that lie before either. So both stay
-    as they are, and retention deletes nothing."""
+    """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only. A leader finds
+    them by the log start offset and the leader epochs, and deletes the ones that lie before either."""
+    has_remote_store: bool = False
+    """Whether this node can use remote storage. Otherwise a tiered log keeps its start, its epochs and its segments."""
+    local_retention_bytes: int = -1
+    local_retention_ms: int = 604_800_000
+    is_copy_disabled: bool = False
+    copy_lag_bytes: int = -1
+    copy_lag_ms: int = 0
+    """A closed segment is copied once either lag is reached; -1 never is."""
     delete_retention_ms: int = 86_400_000
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = UNLIMITED
@@ -42,6 +49,10 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     """producer.id.expiration.ms, the broker's."""
     transaction_verification_enabled: bool = True
     """transaction.partition.verification.enable, the broker's."""
+
+    @property
+    def is_start_frozen(self) -> bool:
+        return self.is_tiered and not self.has_remote_store
 
     @property
     def longest_segment_ms(self) -> int:

@@ -71,6 +71,11 @@ def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
         return None
 
 
+def write_leader_epochs(files: Files, directory: str, epochs: LeaderEpochs) -> None:
+    path = f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}"
+    files.write_atomically(path, checkpoints.encode_leader_epochs(epochs.entries))
+
+
 def remote_end_offset(files: Files, directory: str) -> int | None:
     """Returns the base offset of the first segment if the leader epochs begin before it, as those of a tiered log
     do."""

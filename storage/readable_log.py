@@ -36,6 +36,13 @@ NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")
 
 
+class RemoteOffsetError(ApiError):
+    """The offset is in remote storage only. After OFFSET_OUT_OF_RANGE a consumer would skip records, and commit that."""
+
+    def __init__(self, offset: int) -> None:
+        super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {offset} is in tiered storage only")
+
+
 class ReadableLog:
     """The reading half of Log; see the module."""
 
@@ -65,7 +72,7 @@ class ReadableLog:
 
         The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
         slice has it with `min_one_batch` and is empty without. Without `wait`, BlockingIOError is raised where the
-        response lies on the disk. Raises ApiError with OFFSET_OUT_OF_RANGE or CORRUPT_MESSAGE.
+        response lies on the disk. Raises RemoteOffsetError, or ApiError with OFFSET_OUT_OF_RANGE or CORRUPT_MESSAGE.
         """
         while True:
             segments = self.segments
@@ -88,8 +95,7 @@ class ReadableLog:
         log_start_offset = max(self.log_start_offset, segments[0].base_offset)
         if not log_start_offset <= start_offset <= end_offset:
             if self.is_remote(start_offset):
-                # After OFFSET_OUT_OF_RANGE a consumer would skip these records, and commit that.
-                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {start_offset} is in tiered storage only")
+                raise RemoteOffsetError(start_offset)
             message = f"offset {start_offset} is not within [{log_start_offset}, {end_offset}]"
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, message)
         max_offset = min(max_offset, end_offset)

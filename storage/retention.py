@@ -4,7 +4,8 @@ Three rules apply in order: below the log start offset (under any policy), then,
 retention.bytes and beyond retention.ms. A segment's age comes from its largest timestamp or, if it has none, from the
 file's modification time, so a record from the future keeps its segment, and all later ones, alive (KAFKA-18929). A
 non-empty active segment can be deleted too, and the log then rolls first. The first rule deletes it only on a full
-disk. Kafka's counterpart: UnifiedLog.deleteOldSegments.
+disk. A tiered log applies local.retention.bytes and local.retention.ms instead, and only to segments that are in remote
+storage. Kafka's counterpart: UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ def count_deletable(
     log_end_offset: int,
     now_ms: int,
     is_disk_full: bool = False,
+    tiered_end_offset: int = 0,
 ) -> int:
     """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread."""
 
@@ -42,14 +44,17 @@ def count_deletable(
     count = count_prefix(
         segments, _below_log_start(log_start_offset, is_disk_full and log_start_offset >= log_end_offset)
     )
-    if config.is_tiered:
+    if config.is_start_frozen or not (config.deletes_old_segments or config.is_tiered):
         return count
-    if config.deletes_old_segments and config.retention_bytes >= 0:
+    retention_bytes, retention_ms = config.retention_bytes, config.retention_ms
+    if config.is_tiered:
+        retention_bytes, retention_ms = config.local_retention_bytes, config.local_retention_ms
+        high_watermark = min(high_watermark, tiered_end_offset)
+    if retention_bytes >= 0:
         rest = segments[count:]
-        excess_bytes = sum(segment.size for segment in rest) - config.retention_bytes
-        count += count_prefix(rest, _in_excess(excess_bytes))
-    if config.deletes_old_segments and config.retention_ms >= 0:
-        count += count_prefix(segments[count:], _older_than(config.retention_ms, now_ms))
+        count += count_prefix(rest, _in_excess(sum(segment.size for segment in rest) - retention_bytes))
+    if retention_ms >= 0:
+        count += count_prefix(segments[count:], _older_than(retention_ms, now_ms))
     return count
 
 

@@ -7,6 +7,7 @@ Nothing may follow the body. Metadata records have no keys. Kafka's counterpart 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
@@ -29,7 +30,7 @@ def _frame(cls: type[Message], version: int) -> bytes:
     return b"".join(map(encode_unsigned_varint, (_FRAME_VERSION, key, version)))
 
 
-def decode_record(data: Buffer) -> tuple[Message, int]:
+def decode_record(data: Buffer, classes: Mapping[int, type[Message]] = RECORDS) -> tuple[Message, int]:
     """Returns the record and its version. Raises DecodeError also for a key or version that this software does not
     know."""
     frame_version, position = decode_unsigned_varint(data, 0)
@@ -37,9 +38,9 @@ def decode_record(data: Buffer) -> tuple[Message, int]:
         raise DecodeError(f"a metadata record has frame version {frame_version}, only {_FRAME_VERSION} is known")
     key, position = decode_unsigned_varint(data, position)
     version, position = decode_unsigned_varint(data, position)
-    if key not in RECORDS:
+    if key not in classes:
         raise DecodeError(f"there is no metadata record with key {key}")
-    cls = RECORDS[key]
+    cls = classes[key]
     if not cls.SPEC.versions.covers(version):
         raise DecodeError(f"{cls.__name__} has no version {version}")
     return decode(cls, version, data, position, exact=True), version

@@ -1,0 +1,92 @@
+"""Selects the remote segments to delete. Pure.
+
+Retention only moves the log start offset; segments are then deleted because they lie below it. So no reader is ever
+promised an offset whose segment is gone. Counterpart: RemoteLogManager.RLMExpirationTask, which counts overlapping
+segments twice, and leaves failed copies until retention reaches them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator, Sequence
+
+from storage.log_config import LogConfig
+from storage.remote.partition_state import Lineage, RemotePartition
+from storage.remote.segment_metadata import RemoteSegment
+
+
+def retained_start(
+    partition: RemotePartition, lineage: Lineage, config: LogConfig, start_offset: int, local_bytes: int, now_ms: int
+) -> Generator[None, None, int]:
+    """Returns the log start offset after retention, as a generator that yields wherever it can be interrupted.
+
+    `local_bytes` is the size of the local segments that are not copied yet."""
+    if not config.deletes_old_segments:
+        return start_offset
+    first = next(_log_segments(partition.ending_from(start_offset), lineage, start_offset), None)
+    if first is None:
+        return start_offset
+    is_too_large = 0 <= config.retention_bytes <= partition.finished_bytes + local_bytes - first[1]
+    if not is_too_large and not _is_too_old(first[0], config, now_ms):
+        return start_offset
+    segments = partition.finished.copy()
+    excess_bytes = -1
+    if is_too_large:
+        excess_bytes = local_bytes - config.retention_bytes
+        for _, size in _log_segments(segments, lineage, start_offset):
+            excess_bytes += size
+            yield
+    for segment, size in _log_segments(segments, lineage, start_offset):
+        if excess_bytes < size and not _is_too_old(segment, config, now_ms):
+            break
+        excess_bytes -= size
+        start_offset = segment.end_offset + 1
+        yield
+    return start_offset
+
+
+def _is_too_old(segment: RemoteSegment, config: LogConfig, now_ms: int) -> bool:
+    return 0 <= config.retention_ms < now_ms - segment.max_timestamp_ms
+
+
+def _log_segments(
+    segments: Iterator[RemoteSegment] | Sequence[RemoteSegment], lineage: Lineage, offset: int
+) -> Iterator[tuple[RemoteSegment, int]]:
+    """Yields the log's segments from the offset on, each with its size less the share that an earlier one has too."""
+    covered = 0
+    for segment in segments:
+        end_offset = segment.end_offset + 1
+        if end_offset > max(offset, covered) and lineage.includes(segment):
+            new_offsets = end_offset - max(segment.start_offset, covered)
+            yield segment, segment.size * new_offsets // (end_offset - segment.start_offset)
+            covered = end_offset
+
+
+def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
+    """Yields the finished segments below the log start offset, oldest first.
+
+    One with an epoch later than the log's first stays, because it may be part of another replica's log."""
+    if not lineage.epochs:
+        return
+    first_epoch = lineage.epochs[0][0]
+    for segment in partition.finished:
+        if segment.end_offset >= start_offset:
+            return
+        if segment.last_epoch <= first_epoch:
+            yield segment
+
+
+def failed_copies(
+    partition: RemotePartition, lineage: Lineage, start_offset: int, started_before_ms: int
+) -> Iterator[RemoteSegment]:
+    """Yields the unfinished copies that can be deleted.
+
+    The record that finishes a copy may still be on its way, and a broker that reads it deletes its local segment. So a
+    copy is deleted only once the log no longer needs it: other segments have its records, or retention has passed them.
+    """
+    if not lineage.epochs:
+        return
+    for segment in partition.copying.values():
+        if segment.event_timestamp_ms < started_before_ms and segment.last_epoch <= lineage.epochs[-1][0]:
+            needed_end = lineage.common_end(segment)
+            if partition.copied_end(max(segment.start_offset, start_offset), lineage, needed_end) >= needed_end:
+                yield segment

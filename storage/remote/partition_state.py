@@ -1,0 +1,180 @@
+"""The remote segments of all partitions, as the records of `__remote_log_metadata` describe them. Pure.
+
+After leader changes, segments may overlap. After an unclean election they may also hold different records at the same
+offsets. An offset and a leader epoch together identify a record and all records before it, so a log's leader epochs
+(its *lineage*) tell which segments belong to it.
+
+Counterpart: RemoteLogMetadataCache, RemoteLogManager.isRemoteSegmentWithinLeaderEpochs.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Iterator, Sequence
+from operator import attrgetter, itemgetter
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from protocol.ids import Uuid
+from storage.remote.segment_metadata import RemoteSegment, SegmentEvent, SegmentState, SegmentUpdate
+
+_END_OFFSET: Final = attrgetter("end_offset")
+_EPOCH: Final = itemgetter(0)
+_START_OFFSET: Final = itemgetter(1)
+_TRANSITIONS: Final = frozenset(
+    {
+        (SegmentState.COPY_STARTED, SegmentState.COPY_FINISHED),
+        (SegmentState.COPY_STARTED, SegmentState.DELETE_STARTED),
+        (SegmentState.COPY_FINISHED, SegmentState.DELETE_STARTED),
+        (SegmentState.DELETE_STARTED, SegmentState.DELETE_FINISHED),
+    }
+)
+
+PartitionKey = tuple[Uuid, int]
+"""Topic id and partition."""
+
+
+class Lineage(NamedTuple):
+    """A log's leader epochs with their start offsets, and its end. Records before the first epoch, which have a format
+    without epochs, count as part of it."""
+
+    epochs: Sequence[tuple[int, int]]
+    end_offset: int
+
+    def epoch_at(self, offset: int) -> int | None:
+        if not self.epochs or offset >= self.end_offset:
+            return None
+        return self.epochs[max(bisect_right(self.epochs, offset, key=_START_OFFSET) - 1, 0)][0]
+
+    def epochs_between(self, start_offset: int, end_offset: int) -> tuple[tuple[int, int], ...]:
+        """Returns the epochs of the offsets from `start_offset` up to but excluding `end_offset`."""
+        first = max(bisect_right(self.epochs, start_offset, key=_START_OFFSET) - 1, 0)
+        later = [(epoch, offset) for epoch, offset in self.epochs[first + 1 :] if offset < end_offset]
+        return ((self.epochs[first][0], start_offset), *later)
+
+    def includes(self, segment: RemoteSegment) -> bool:
+        """Whether all records of the segment are this log's."""
+        return self.epoch_at(segment.end_offset) == segment.last_epoch
+
+    def common_end(self, segment: RemoteSegment) -> int:
+        """Returns the offset up to which the segment's records are this log's; its start offset if none is."""
+        segment_end = segment.end_offset + 1
+        for epoch, start_offset in reversed(segment.leader_epochs):
+            slot = bisect_left(self.epochs, epoch, key=_EPOCH)
+            if slot < len(self.epochs) and self.epochs[slot][0] == epoch:
+                log_end = self.epochs[slot + 1][1] if slot + 1 < len(self.epochs) else self.end_offset
+                if min(segment_end, log_end) > start_offset:
+                    return min(segment_end, log_end)
+            segment_end = start_offset
+        return segment.start_offset
+
+
+class RemotePartition:
+    """The segments of one partition that are not completely deleted."""
+
+    __slots__ = ("by_id", "copying", "deleting", "finished", "finished_bytes")
+
+    def __init__(self) -> None:
+        self.by_id: dict[Uuid, RemoteSegment] = {}
+        self.copying: dict[Uuid, RemoteSegment] = {}
+        self.deleting: dict[Uuid, RemoteSegment] = {}
+        self.finished: list[RemoteSegment] = []
+        """The readable segments, by end offset."""
+        self.finished_bytes = 0
+
+    def apply(self, event: SegmentEvent) -> bool:
+        """Returns False for an event that changes nothing: a repeated or late write, or an invalid transition."""
+        known = self.by_id.get(event.id)
+        if not isinstance(event, SegmentUpdate):
+            if known is not None or event.state is not SegmentState.COPY_STARTED:
+                return False
+            self._add(event)
+            return True
+        if known is None or (known.state, event.state) not in _TRANSITIONS:
+            return False
+        self._remove(known)
+        if event.state is not SegmentState.DELETE_FINISHED:
+            # A broker that took the copy for a failed one has not seen its custom metadata.
+            custom = known.custom_metadata if event.custom_metadata is None else event.custom_metadata
+            self._add(
+                replace(known, state=event.state, event_timestamp_ms=event.event_timestamp_ms, custom_metadata=custom)
+            )
+        return True
+
+    def _add(self, segment: RemoteSegment) -> None:
+        self.by_id[segment.id] = segment
+        if segment.state is SegmentState.COPY_FINISHED:
+            insort(self.finished, segment, key=_END_OFFSET)
+            self.finished_bytes += segment.size
+        else:
+            (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id] = segment
+
+    def _remove(self, segment: RemoteSegment) -> None:
+        del self.by_id[segment.id]
+        if segment.state is SegmentState.COPY_FINISHED:
+            index = bisect_left(self.finished, segment.end_offset, key=_END_OFFSET)
+            while self.finished[index] is not segment:
+                index += 1
+            del self.finished[index]
+            self.finished_bytes -= segment.size
+        else:
+            del (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id]
+
+    def ending_from(self, offset: int) -> Iterator[RemoteSegment]:
+        """Yields the finished segments that end at or after the offset. The state must not change meanwhile."""
+        finished = self.finished
+        for index in range(bisect_left(finished, offset, key=_END_OFFSET), len(finished)):
+            yield finished[index]
+
+    def find(self, offset: int, lineage: Lineage) -> RemoteSegment | None:
+        """Returns a finished segment that has the log's record at the offset. It is valid up to `common_end`."""
+        epoch = lineage.epoch_at(offset)
+        for segment in self.ending_from(offset):
+            if segment.start_offset <= offset and segment.epoch_at(offset) == epoch:
+                return segment
+        return None
+
+    def first_offset_from(self, offset: int, lineage: Lineage) -> int | None:
+        """Returns the log's first offset at or after `offset` that a finished segment has."""
+        if self.find(offset, lineage) is not None:
+            return offset
+        return min(
+            (
+                segment.start_offset
+                for segment in self.ending_from(offset)
+                if offset < segment.start_offset < lineage.common_end(segment)
+            ),
+            default=None,
+        )
+
+    def copied_end(self, offset: int, lineage: Lineage, limit: int) -> int:
+        """Returns the end of the gapless run of finished segments from `offset` on. The search stops beyond `limit`.
+
+        A segment that diverges from the log does not count, because a follower could not start after it."""
+        for segment in self.ending_from(offset):
+            if offset > limit:
+                break
+            if segment.start_offset <= offset <= segment.end_offset and lineage.includes(segment):
+                offset = segment.end_offset + 1
+        return offset
+
+
+class RemoteLogState:
+    def __init__(self) -> None:
+        self.partitions: dict[PartitionKey, RemotePartition] = {}
+        """Only partitions with segments."""
+
+    def partition(self, topic_id: Uuid, partition: int) -> RemotePartition:
+        """Returns the partition's current state, which the caller must not keep across later events."""
+        return self.partitions.get((topic_id, partition)) or RemotePartition()
+
+    def apply(self, event: SegmentEvent) -> bool:
+        key = event.topic_id, event.partition
+        partition = self.partitions.get(key)
+        if partition is None:
+            partition = self.partitions[key] = RemotePartition()
+        is_applied = partition.apply(event)
+        if not partition.by_id:
+            del self.partitions[key]
+        return is_applied
