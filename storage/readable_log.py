@@ -37,7 +37,7 @@ _BASE_OFFSET: Final = attrgetter("base_offset")
 
 
 class RemoteOffsetError(ApiError):
-    """The offset is in remote storage only. After OFFSET_OUT_OF_RANGE a consumer would skip records, and commit that."""
+    """The offset is in remote storage only. OFFSET_OUT_OF_RANGE would make a consumer skip records."""
 
     def __init__(self, offset: int) -> None:
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {offset} is in tiered storage only")

@@ -34,9 +34,11 @@ def count_deletable(
     log_end_offset: int,
     now_ms: int,
     is_disk_full: bool = False,
-    tiered_end_offset: int = 0,
+    tiered_end_offset: int | None = None,
 ) -> int:
-    """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread."""
+    """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread.
+
+    With `tiered_end_offset`, local retention applies, up to that offset."""
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
         return _count_prefix(rest, rule, high_watermark, log_end_offset)
@@ -44,10 +46,10 @@ def count_deletable(
     count = count_prefix(
         segments, _below_log_start(log_start_offset, is_disk_full and log_start_offset >= log_end_offset)
     )
-    if config.is_start_frozen or not (config.deletes_old_segments or config.is_tiered):
+    if config.is_start_frozen or (tiered_end_offset is None and not config.deletes_old_segments):
         return count
     retention_bytes, retention_ms = config.retention_bytes, config.retention_ms
-    if config.is_tiered:
+    if tiered_end_offset is not None:
         retention_bytes, retention_ms = config.local_retention_bytes, config.local_retention_ms
         high_watermark = min(high_watermark, tiered_end_offset)
     if retention_bytes >= 0:

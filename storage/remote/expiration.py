@@ -67,7 +67,7 @@ def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset
     One with an epoch later than the log's first stays, because it may be part of another replica's log."""
     if not lineage.epochs:
         return
-    first_epoch = lineage.epochs[0][0]
+    first_epoch = lineage.epochs_between(start_offset, start_offset + 1)[0][0]
     for segment in partition.finished:
         if segment.end_offset >= start_offset:
             return

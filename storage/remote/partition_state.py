@@ -10,7 +10,7 @@ Counterpart: RemoteLogMetadataCache, RemoteLogManager.isRemoteSegmentWithinLeade
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
@@ -20,6 +20,7 @@ from protocol.ids import Uuid
 from storage.remote.segment_metadata import RemoteSegment, SegmentEvent, SegmentState, SegmentUpdate
 
 _END_OFFSET: Final = attrgetter("end_offset")
+_FIRST_OFFSET: Final = attrgetter("start_offset")
 _EPOCH: Final = itemgetter(0)
 _START_OFFSET: Final = itemgetter(1)
 _TRANSITIONS: Final = frozenset(
@@ -73,7 +74,7 @@ class Lineage(NamedTuple):
 class RemotePartition:
     """The segments of one partition that are not completely deleted."""
 
-    __slots__ = ("by_id", "copying", "deleting", "finished", "finished_bytes")
+    __slots__ = ("_longest", "_with_aborts", "by_id", "copying", "deleting", "finished", "finished_bytes")
 
     def __init__(self) -> None:
         self.by_id: dict[Uuid, RemoteSegment] = {}
@@ -82,6 +83,10 @@ class RemotePartition:
         self.finished: list[RemoteSegment] = []
         """The readable segments, by end offset."""
         self.finished_bytes = 0
+        self._with_aborts: list[RemoteSegment] = []
+        """The finished segments that may have abort markers, by start offset."""
+        self._longest = 0
+        """No segment spans more offsets."""
 
     def apply(self, event: SegmentEvent) -> bool:
         """Returns False for an event that changes nothing: a repeated or late write, or an invalid transition."""
@@ -98,7 +103,13 @@ class RemotePartition:
             # A broker that took the copy for a failed one has not seen its custom metadata.
             custom = known.custom_metadata if event.custom_metadata is None else event.custom_metadata
             self._add(
-                replace(known, state=event.state, event_timestamp_ms=event.event_timestamp_ms, custom_metadata=custom)
+                replace(
+                    known,
+                    state=event.state,
+                    event_timestamp_ms=event.event_timestamp_ms,
+                    custom_metadata=custom,
+                    was_finished=known.was_finished or event.state is SegmentState.COPY_FINISHED,
+                )
             )
         return True
 
@@ -107,17 +118,19 @@ class RemotePartition:
         if segment.state is SegmentState.COPY_FINISHED:
             insort(self.finished, segment, key=_END_OFFSET)
             self.finished_bytes += segment.size
+            self._longest = max(self._longest, segment.end_offset - segment.start_offset)
+            if not segment.is_txn_index_empty:
+                insort(self._with_aborts, segment, key=_FIRST_OFFSET)
         else:
             (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id] = segment
 
     def _remove(self, segment: RemoteSegment) -> None:
         del self.by_id[segment.id]
         if segment.state is SegmentState.COPY_FINISHED:
-            index = bisect_left(self.finished, segment.end_offset, key=_END_OFFSET)
-            while self.finished[index] is not segment:
-                index += 1
-            del self.finished[index]
+            _remove_sorted(self.finished, segment, _END_OFFSET)
             self.finished_bytes -= segment.size
+            if not segment.is_txn_index_empty:
+                _remove_sorted(self._with_aborts, segment, _FIRST_OFFSET)
         else:
             del (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id]
 
@@ -127,10 +140,19 @@ class RemotePartition:
         for index in range(bisect_left(finished, offset, key=_END_OFFSET), len(finished)):
             yield finished[index]
 
+    def with_aborts(self, start_offset: int, end_offset: int) -> list[RemoteSegment]:
+        """Returns all segments that may have abort markers in the range, and some that end before it, by start
+        offset."""
+        segments = self._with_aborts
+        first = bisect_left(segments, start_offset - self._longest, key=_FIRST_OFFSET)
+        return segments[first : bisect_left(segments, end_offset, key=_FIRST_OFFSET)]
+
     def find(self, offset: int, lineage: Lineage) -> RemoteSegment | None:
         """Returns a finished segment that has the log's record at the offset. It is valid up to `common_end`."""
         epoch = lineage.epoch_at(offset)
         for segment in self.ending_from(offset):
+            if segment.end_offset - self._longest > offset:
+                break
             if segment.start_offset <= offset and segment.epoch_at(offset) == epoch:
                 return segment
         return None
@@ -153,11 +175,18 @@ class RemotePartition:
 
         A segment that diverges from the log does not count, because a follower could not start after it."""
         for segment in self.ending_from(offset):
-            if offset > limit:
+            if offset > limit or segment.end_offset - self._longest > offset:
                 break
             if segment.start_offset <= offset <= segment.end_offset and lineage.includes(segment):
                 offset = segment.end_offset + 1
         return offset
+
+
+def _remove_sorted(segments: list[RemoteSegment], segment: RemoteSegment, key: Callable[[RemoteSegment], int]) -> None:
+    index = bisect_left(segments, key(segment), key=key)
+    while segments[index] is not segment:
+        index += 1
+    del segments[index]
 
 
 class RemoteLogState:

@@ -61,6 +61,8 @@ class RemoteSegment(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     is_txn_index_empty: bool = False
     custom_metadata: bytes | None = None
     state: SegmentState = SegmentState.COPY_STARTED
+    was_finished: bool = False
+    """Whether it reached COPY_FINISHED. Otherwise writes to its objects may still be in progress."""
 
     @property
     def last_epoch(self) -> int:
