@@ -59,6 +59,12 @@ static inline int take_batch(Cursor *from, Batch *batch)
     return 1;
 }
 
+/* The checksum does not cover the base offset, so it may have any value. The sum wraps around, as in Java. */
+static inline int64_t offset_at(const Batch *batch, int64_t delta)
+{
+    return (int64_t)((uint64_t)batch->base_offset + (uint64_t)delta);
+}
+
 static Cursor records_of(const Batch *batch)
 {
     return (Cursor){batch->header + BATCH_HEADER_BYTES, batch->header + BATCH_PREFIX_BYTES + batch->length};

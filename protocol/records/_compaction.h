@@ -126,7 +126,7 @@ static inline int see_block(KeyMap *map, Cursor *payload, const Batch *batch, in
         if (!see_record(payload, batch, *last_delta, seen))
             return -1;
         *last_delta = seen->offset_delta;
-        int64_t offset = batch->base_offset + seen->offset_delta;
+        int64_t offset = offset_at(batch, seen->offset_delta);
         if (seen->key_length < 0 || offset < keys_from || offset >= keys_until)
             continue;
         hash_key(map->secret, seen->key, (size_t)seen->key_length, seen->hash);
@@ -151,7 +151,7 @@ static int map_payload(KeyMap *map, const Batch *batch, Cursor payload, int64_t 
         left -= count;
         for (int i = 0; i < count && status == COMPLETE; i++) {
             Seen *seen = block + i;
-            int64_t offset = batch->base_offset + seen->offset_delta;
+            int64_t offset = offset_at(batch, seen->offset_delta);
             if (seen->key_length < 0 || offset < first_offset)
                 continue;
             if (map->size >= map->size_max) {
@@ -221,7 +221,7 @@ static int choose_records(KeyMap *map, const Batch *batch, Cursor payload, const
             return 0;
         for (int i = 0; i < count; i++, number++) {
             Seen *seen = block + i;
-            int64_t offset = batch->base_offset + seen->offset_delta;
+            int64_t offset = offset_at(batch, seen->offset_delta);
             if (offset < rules->mapped_end_offset) {
                 if (seen->key_length < 0) {
                     outcome->without_key++;
@@ -385,7 +385,7 @@ static PyObject *map_batches(PyObject *Py_UNUSED(module), PyObject *args)
     const uint8_t *start = piece.buf, *end = start + piece.len;
     while (map != NULL && status == COMPLETE && position >= 0 && position <= piece.len &&
            read_plain(start + position, end, &batch)) {
-        int64_t next_offset = batch.base_offset + batch.last_offset_delta + 1;
+        int64_t next_offset = offset_at(&batch, (int64_t)batch.last_offset_delta + 1);
         if (next_offset > first_offset) {
             is_right = is_sound(crc32c, &batch);
             if (is_right <= 0)
@@ -515,7 +515,7 @@ static PyObject *filter_batches(PyObject *Py_UNUSED(module), PyObject *args)
         is_good = filter_payload(map, &batch, records_of(&batch), &rules, target, &outcome);
         if (is_good <= 0)
             break;
-        int64_t last_offset = batch.base_offset + batch.last_offset_delta;
+        int64_t last_offset = offset_at(&batch, batch.last_offset_delta);
         if (outcome.kept == 0) {
             if (is_among(last_offset, last_offsets.buf, (size_t)last_offsets.len / sizeof(int64_t)))
                 break;

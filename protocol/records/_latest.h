@@ -50,7 +50,7 @@ static int put_latest(PyObject *committed, PyObject *pending, const Batch *batch
     PyObject *key = nullable_bytes(seen->key, seen->key_length);
     PyObject *value = key == NULL ? NULL : nullable_bytes(seen->value, seen->value_length);
     PyObject *record = value == NULL ? NULL
-                                     : Py_BuildValue("(LLO)", (long long)(batch->base_offset + seen->offset_delta),
+                                     : Py_BuildValue("(LLO)", (long long)offset_at(batch, seen->offset_delta),
                                                      (long long)timestamp, value);
     if (record != NULL)
         PyObject_GC_UnTrack(record); /* It cannot be part of a reference cycle. */
@@ -73,7 +73,7 @@ static int put_payload(PyObject *committed, PyObject *pending, const Batch *batc
         if (!see_record(&payload, batch, last_delta, &seen) || seen.key_length < 0)
             return 0;
         last_delta = seen.offset_delta;
-        if (batch->base_offset + seen.offset_delta >= first_offset && !put_latest(committed, pending, batch, &seen))
+        if (offset_at(batch, seen.offset_delta) >= first_offset && !put_latest(committed, pending, batch, &seen))
             return -1;
     }
     return batch->count >= 0 && payload.at == payload.end;
@@ -98,7 +98,7 @@ static PyObject *latest_records(PyObject *Py_UNUSED(module), PyObject *args)
     Cursor rest = {start, start + batches.len};
     Batch batch;
     while (take_batch(&rest, &batch) && batch.magic == 2 && !(batch.attributes & CODEC)) {
-        int64_t end_offset = batch.base_offset + batch.last_offset_delta + 1;
+        int64_t end_offset = offset_at(&batch, (int64_t)batch.last_offset_delta + 1);
         if (end_offset > next_offset) {
             int counts = !(batch.attributes & CONTROL) && !is_in(&aborted, &batch);
             if ((counts && is_in(&undecided, &batch)) || (is_good = is_sound(crc32c, &batch)) <= 0)
