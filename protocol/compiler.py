@@ -69,6 +69,12 @@ def holds_records(cls: type[Message]) -> bool:
     )
 
 
+def elements_max_of(cls: type[Message]) -> int:
+    """Returns the limit for the elements of one array or, in a request, of all arrays together."""
+    is_unsliced = cls.SPEC.kind == "request" and holds_records(cls)
+    return codec_runtime.ELEMENTS_WITH_RECORDS_MAX if is_unsliced else codec_runtime.ARRAY_LENGTH_MAX
+
+
 class Source:
     """One generated function under construction: its lines, the names they use, and the pending run."""
 

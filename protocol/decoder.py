@@ -12,13 +12,8 @@ import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from protocol.codec_runtime import (
-    ARRAY_LENGTH_MAX,
-    ELEMENTS_WITH_RECORDS_MAX,
-    STRING_BYTES_MAX,
-    STRING_ERRORS,
-)
-from protocol.compiler import ResolvedField, Source, holds_records, path_of, resolve
+from protocol.codec_runtime import STRING_BYTES_MAX, STRING_ERRORS
+from protocol.compiler import ResolvedField, Source, elements_max_of, holds_records, path_of, resolve
 from protocol.fields import Array, Bytes, Field, Fixed, String, Struct, Uuid128
 from protocol.message import Decoder, DecoderInSteps, Message
 
@@ -47,8 +42,7 @@ class DecoderSource(Source):
         target = self.struct(self.cls)
         self.pause()
         self.line(f"return {target}, pos")
-        elements_max = ELEMENTS_WITH_RECORDS_MAX if self.is_request and self.wants_view else ARRAY_LENGTH_MAX
-        head = ["def generated(data, pos):", "    limit = len(data)", f"    room = {elements_max}"]
+        head = ["def generated(data, pos):", "    limit = len(data)", f"    room = {elements_max_of(self.cls)}"]
         return "\n".join(head + self.lines) + "\n"
 
     def flush(self, prefix: str = "") -> str:

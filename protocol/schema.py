@@ -10,19 +10,22 @@ One class serves all versions of a message. Its fields stand in the order of the
 and Kafka's defaults, so that a caller builds a message by keyword from the fields it cares about. Structs inside a
 message are classes nested in it, one level deep, under Kafka's names.
 
-Nothing is compiled at import. The first use of a (class, version) resolves the annotations and generates two functions
-of plain Python (`protocol.encoder`, `protocol.decoder`), which are cached. Decoding bytes of any kind yields a message
-or a DecodeError; it never allocates memory that the data does not justify. Encoding what a version cannot carry is an
-error of the caller: EncodeError. Kafka's counterpart is its message generator (`org.apache.kafka.message`); KIP-482
-brought flexible versions.
+Nothing is compiled at import. The first use of a (class, version) resolves the annotations and builds a table for the C
+extension (`protocol.tables`). Unusual and very large messages, and all messages without the extension, go through
+generated Python functions (`protocol.encoder`, `protocol.decoder`). Tables and functions are cached.
+
+Decoding bytes of any kind yields a message or a DecodeError; it never allocates memory that the data does not justify.
+Encoding what a version cannot carry is an error of the caller: EncodeError. Kafka's counterpart is its message
+generator (`org.apache.kafka.message`); KIP-482 brought flexible versions.
 """
 
 from __future__ import annotations
 
 import struct
 from collections.abc import Generator, Iterator
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from protocol.codec_runtime import UNCOPIED_BYTES_MIN
 from protocol.errors import DecodeError
 from protocol.fields import (
     Array,
@@ -60,9 +63,16 @@ from protocol.message import (
     request,
     response,
 )
+from protocol.records.native import native
 from protocol.wire import Buffer
 
+if TYPE_CHECKING:
+    from protocol.records._native import Table
+
 __all__ = [
+    "BYTES_AT_ONCE",
+    "MESSAGE_BYTES_MAX",
+    "TABLES",
     "Array",
     "Bool",
     "Buffer",
@@ -103,6 +113,7 @@ __all__ = [
     "metadata",
     "request",
     "response",
+    "table_of",
 ]
 
 M = TypeVar("M", bound=Message)
@@ -110,10 +121,17 @@ M = TypeVar("M", bound=Message)
 
 JOINED_AT_ONCE: Final = 1000
 """The number of pieces joined per step; a long message may have hundreds of thousands."""
+BYTES_AT_ONCE: Final = 64 * 1024
+ELEMENTS_AT_ONCE: Final = 5000
+"""The most that the C extension encodes and decodes in one step. Either takes less than a millisecond."""
+MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
+TABLES: Final[dict[type[Message], dict[int, Table]]] = {}
+"""The tables that were built so far, by class and version."""
 _encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
 _decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
 _encoders_in_steps: Final[dict[tuple[type[Message], int], EncoderInSteps]] = {}
+_generated_decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
 _decoders_in_steps: Final[dict[tuple[type[Message], int], DecoderInSteps]] = {}
 
 
@@ -127,13 +145,48 @@ def encoder_of(cls: type[Message], version: int) -> Encoder:
     return encoder
 
 
+def table_of(cls: type[Message], version: int) -> Table | None:
+    """Returns the table for the C extension, or None if the extension is missing."""
+    try:
+        return TABLES[cls][version]
+    except KeyError:
+        if native is None:
+            return None
+    _check_version(cls, version)
+    from protocol.tables import build_table
+
+    table = TABLES.setdefault(cls, {})[version] = build_table(cls, version)
+    return table
+
+
 def decoder_of(cls: type[Message], version: int) -> Decoder:
     decoder = _decoders.get((cls, version))
+    if decoder is None:
+        table = table_of(cls, version)
+        decoder = _generated_decoder(cls, version) if table is None else _table_decoder(cls, version, table)
+        _decoders[cls, version] = decoder
+    return decoder
+
+
+def _table_decoder(cls: type[Message], version: int, table: Table) -> Decoder:
+    from protocol.compiler import elements_max_of, holds_records
+
+    elements_max, decode_message = elements_max_of(cls), native.decode_message
+
+    def function(data: Buffer, position: int) -> tuple[Any, int]:
+        decoded = decode_message(table, data, position, elements_max)
+        return decoded or _generated_decoder(cls, version).function(data, position)
+
+    return Decoder(function, holds_records(cls))
+
+
+def _generated_decoder(cls: type[Message], version: int) -> Decoder:
+    decoder = _generated_decoders.get((cls, version))
     if decoder is None:
         _check_version(cls, version)
         from protocol.decoder import compile_decoder
 
-        decoder = _decoders[cls, version] = compile_decoder(cls, version)
+        decoder = _generated_decoders[cls, version] = compile_decoder(cls, version)
     return decoder
 
 
@@ -143,11 +196,16 @@ def _check_version(cls: type[Message], version: int) -> None:
 
 
 def encode(message: Message, version: int) -> bytes:
-    return b"".join(encode_parts(message, version))
+    table = table_of(type(message), version)
+    encoded = None if table is None else native.encode_message(table, message, MESSAGE_BYTES_MAX)
+    return b"".join(encode_parts(message, version)) if encoded is None else encoded
 
 
 def encode_parts(message: Message, version: int) -> list[Buffer]:
     """As `encode`, in pieces that follow one another: large values of records fields stay the buffers they were."""
+    table = table_of(type(message), version)
+    if table is not None and (encoded := native.encode_message(table, message, UNCOPIED_BYTES_MIN)) is not None:
+        return [encoded]
     encoder = encoder_of(type(message), version)
     parts: list[Buffer] = []
     cuts: list[int] = []
@@ -199,8 +257,13 @@ def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tu
 
 
 def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iterator[None]:
-    """Adds the encoded message to `parts`, yielding after each list element. For large messages."""
+    """Adds the encoded message to `parts`. For a large message, it yields after each list element."""
     cls = type(message)
+    table = table_of(cls, version)
+    if table is not None and (encoded := native.encode_message(table, message, BYTES_AT_ONCE)) is not None:
+        parts.append(encoded)
+        yield
+        return
     encoder = _encoders_in_steps.get((cls, version))
     if encoder is None:
         _check_version(cls, version)
@@ -217,7 +280,14 @@ def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iter
 
 
 def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0) -> Generator[None, None, M]:
-    """Returns the message at `position`, yielding after each list element. For large messages."""
+    """Returns the message at `position`. For a large message, it yields after each list element."""
+    message: M
+    data = memoryview(data) if decoder_of(cls, version).wants_view else bytes(data)
+    table = table_of(cls, version)
+    if table is not None and (decoded := native.decode_message(table, data, position, ELEMENTS_AT_ONCE)):
+        message, _ = decoded
+        yield
+        return message
     decoder = _decoders_in_steps.get((cls, version))
     if decoder is None:
         _check_version(cls, version)
@@ -225,10 +295,7 @@ def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0)
 
         decoder = _decoders_in_steps[cls, version] = compile_decoder_in_steps(cls, version)
     try:
-        message: M
-        message, _ = yield from decoder(
-            memoryview(data) if decoder_of(cls, version).wants_view else bytes(data), position
-        )
+        message, _ = yield from decoder(data, position)
     except (struct.error, IndexError):
         raise DecodeError(f"the data ends inside a {cls.__name__} of version {version}") from None
     return message

@@ -1,7 +1,7 @@
 """Counts the error codes in a response, at any depth.
 
 As in Apache Kafka, NONE counts too, once per topic, partition or group in the response. The counting function of each
-response class is generated, like its encoder, because it runs for every response. Counterpart:
+response class is generated, like its encoder. The C encoder counts by itself while all codes are NONE. Counterpart:
 AbstractResponse.errorCounts.
 """
 
@@ -14,12 +14,11 @@ from typing import Any
 from protocol.compiler import resolve
 from protocol.fields import Array
 from protocol.schema import Message
+from protocol.tables import ERROR_CODE
 
 ErrorCounts = defaultdict[int, int]
 CountErrors = Callable[[Any, ErrorCounts], None]
 """Adds the error codes of a response to the counts."""
-
-_CODE = "error_code"
 
 
 def error_counting(response_class: type[Message]) -> CountErrors:
@@ -32,8 +31,8 @@ def error_counting(response_class: type[Message]) -> CountErrors:
 def _lines(message_class: type[Message], variable: str, depth: int) -> Iterator[str]:
     indent = " " * depth
     for name, field, _, element in resolve(message_class):
-        if name == _CODE:
-            yield f"{indent}counts[{variable}.{_CODE}] += 1"
+        if name == ERROR_CODE:
+            yield f"{indent}counts[{variable}.{ERROR_CODE}] += 1"
         elif element is not None and isinstance(field, Array):
             inner = list(_lines(element, f"each{depth}", depth + 1))
             if inner:

@@ -18,12 +18,17 @@ import tempfile
 import time
 from array import array
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache
 from importlib.machinery import ExtensionFileLoader
 from importlib.util import module_from_spec, spec_from_loader
 from pathlib import Path
 from typing import Any, Final
+from unittest.mock import patch
 
 from protocol.apis import request_header_version
+from protocol.compiler import holds_records
+from protocol.decoder import compile_decoder
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.header import RequestHeader
@@ -31,7 +36,9 @@ from protocol.messages.produce import ProduceRequest
 from protocol.records.builder import build_batch
 from protocol.records.record import Record, decode_records_pure
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
-from protocol.schema import decode_prefix
+from protocol.schema import decode_prefix, encode, encoder_of
+from protocol.tables import Row, build_table
+from tests.support.messages import message_versions, random_message, structs_in
 from tests.support.wire import frame
 from tools.build_native import TARGET, build_native
 
@@ -166,10 +173,59 @@ def read_records(native: Any, data: array[int]) -> None:
     assert native.walk(records, *arguments) == walk_pure(bytes(records), *arguments)
 
 
+def messages() -> list[bytes]:
+    """Random messages of all classes, each after two bytes that select its class and version."""
+    draw, found = random.Random(1), []
+    for number, (cls, version) in enumerate(message_versions()):
+        if version == cls.SPEC.versions.highest or draw.random() < 0.2:
+            message = random_message(draw, cls, version)
+            for each in structs_in(message):
+                each.unknown_tagged_fields = None
+            found.append(number.to_bytes(2, "big") + encode(message, version))
+    return [each for each in found if len(each) <= INPUT_BYTES_MAX]
+
+
+def read_message(native: Any, data: array[int]) -> None:
+    """Decodes by a table, and encodes the result again."""
+    cls, version = message_versions()[int.from_bytes(data[:2], "big") % len(message_versions())]
+    table = sanitized_table(native, cls, version)
+    found = native.decode_message(table, memoryview(data), 2, 1000)
+    if found is None:
+        return
+    source = memoryview(data) if holds_records(cls) else bytes(data)
+    message, end = generated_decoder(cls, version).function(source, 2)
+    parts: list[Any] = []
+    encoder_of(cls, version)(message, parts, [])
+    expected = b"".join(parts)
+    assert found[1] == end and native.encode_message(table, found[0], 2**20) == expected
+    response = native.encode_response(table, found[0], 1, False, len(data))
+    assert response is None or b"".join(response[0])[8:] == expected
+    layout = native.new_table(Entry, 0, False, tuple(Row(name) for name in Entry.__slots__))
+    records = [Entry(found[0], found[0], version), Entry(found[0], None, 0)]
+    assert native.encode_records(layout, {cls: {0: table, version: table}}, records).count(expected) >= 3
+
+
+@dataclass(slots=True)
+class Entry:
+    key: Any
+    value: Any
+    value_version: int
+
+
+generated_decoder = cache(compile_decoder)
+
+
+@cache
+def sanitized_table(native: Any, cls: Any, version: int) -> Any:
+    with patch("protocol.tables.native", native):
+        return build_table(cls, version)
+
+
 TARGETS: Final[Sequence[tuple[Run, Callable[[], list[bytes]]]]] = (
     (read_produce, produces),
     (read_fetch, fetches),
-    (read_batches, lambda: [*batches(), b"".join(batches())]),
+    (read_message, messages),
+    (read_batches, lambda: [*batches(), b"".join(batches()), INT64_MAX.to_bytes(8, "big") + batches()[1][8:]]),
     (read_records, lambda: [bytes([each[60]]) + each[61:] for each in batches()]),
 )
 

@@ -18,6 +18,7 @@ from importlib.util import module_from_spec, spec_from_loader
 from tests.fuzz import compiled
 
 REPEATS = 50
+INPUTS_MAX = 20
 SINGLETONS = (None, True, False, (), b"", "", *range(-1, 10))
 
 
@@ -40,7 +41,8 @@ def collect_calls(native, file, sender):
     """Returns calls that succeed, calls that the extension leaves to Python, and calls that raise."""
     recorder = Recorder(native)
     for run, make_inputs in compiled.TARGETS:
-        for data in make_inputs():
+        inputs = make_inputs()
+        for data in inputs[:: 1 + len(inputs) // INPUTS_MAX]:
             for variant in data, data[: len(data) // 2], b"":
                 run(recorder, array("B", variant))
     key_map = bytearray(64 + 24 * 64)

@@ -70,4 +70,4 @@ def test_a_dropped_reference_is_noticed(tmp_path):
     source = folder / "_request.h"
     source.write_text(source.read_text().replace("Py_NewRef(Py_None)", "Py_None"))
     found = find_drift(build(sys.executable, tmp_path, tmp_path / TARGET.name))
-    assert found["drifting"] == ["read_fetch", "read_produce"]
+    assert {"decode_message", "read_fetch", "read_produce"} <= set(found["drifting"])

@@ -1,0 +1,321 @@
+/* Encodes any message by its table. It reports no errors: it gives up on values that do not fit, on unknown tagged
+ * fields and on unusual types, and protocol/encoder.py encodes the message again. The functions return 0 to give up.
+ */
+
+typedef struct {
+    Response out;
+    size_t bytes_max;
+    PyObject *parts;     /* the finished parts; NULL if records are to be copied */
+    int64_t parts_bytes; /* their total size */
+    int64_t codes;       /* the number of error codes that are NONE */
+    int has_errors;      /* whether any other code was seen */
+} Writer;
+
+/* As UNCOPIED_BYTES_MIN in protocol/codec_runtime.py. */
+enum { UNCOPIED_BYTES_MIN = 4096, PREFIX_BYTES_MAX = 10 };
+
+static int put_struct(Writer *writer, const Table *table, PyObject *message);
+
+static inline int reserve(Writer *writer, size_t size)
+{
+    return writer->out.used + size <= writer->bytes_max && make_room(&writer->out, size + PREFIX_BYTES_MAX);
+}
+
+static inline int put_number(Writer *writer, int size, int64_t value)
+{
+    if (!reserve(writer, (size_t)size))
+        return 0;
+    put_int(&writer->out, size, value);
+    return 1;
+}
+
+static int put_unsigned(Writer *writer, uint64_t value)
+{
+    if (!reserve(writer, 1))
+        return 0;
+    for (; value >= 0x80; value >>= 7)
+        put_int(&writer->out, 1, (int64_t)(value | 0x80));
+    put_int(&writer->out, 1, (int64_t)value);
+    return 1;
+}
+
+static int put_raw(Writer *writer, const void *bytes, size_t size)
+{
+    if (!reserve(writer, size))
+        return 0;
+    if (size > 0)
+        put_bytes(&writer->out, bytes, size);
+    return 1;
+}
+
+/* Writes a length or a count; -1 is null. */
+static int put_prefix(Writer *writer, const Field *field, Py_ssize_t length)
+{
+    int size = field->type == STRING && !field->is_array ? 2 : 4;
+    return length <= INT32_MAX &&
+           (field->is_compact ? put_unsigned(writer, (uint64_t)(length + 1)) : put_number(writer, size, length));
+}
+
+/* Moves the written bytes to the list of parts. */
+static int finish_part(Writer *writer)
+{
+    Py_ssize_t size = (Py_ssize_t)writer->out.used;
+    writer->out.used = 0;
+    writer->parts_bytes += size;
+    return size == 0 || add_item(writer->parts, PyBytes_FromStringAndSize((const char *)writer->out.start, size));
+}
+
+static inline int is_buffer(PyObject *value)
+{
+    return PyBytes_Check(value) || PyMemoryView_Check(value) || PyByteArray_Check(value);
+}
+
+/* Writes a buffer of `size` bytes. Long records and file ranges become parts of their own, if there are parts. */
+static int put_piece(Writer *writer, const Field *field, PyObject *piece, Py_ssize_t size)
+{
+    if (field->type == RECORDS && writer->parts != NULL && (size >= UNCOPIED_BYTES_MIN || !is_buffer(piece))) {
+        writer->parts_bytes += size;
+        return finish_part(writer) && PyList_Append(writer->parts, piece) == 0;
+    }
+    Py_buffer view;
+    if (!is_buffer(piece) || PyObject_GetBuffer(piece, &view, PyBUF_SIMPLE) < 0)
+        return 0;
+    int is_good = view.len == size && put_raw(writer, view.buf, (size_t)size);
+    PyBuffer_Release(&view);
+    return is_good;
+}
+
+/* Writes records that are given as a list of pieces. */
+static int put_pieces(Writer *writer, const Field *field, PyObject *list)
+{
+    PyObject *pieces = PySequence_Tuple(list);
+    Py_ssize_t count = pieces == NULL ? 0 : PyTuple_Size(pieces), total = 0, size = 0;
+    for (Py_ssize_t i = 0; i < count && size >= 0 && size <= INT32_MAX; i++)
+        total += (size = PyObject_Size(PyTuple_GetItem(pieces, i))) & INT32_MAX;
+    int is_good = pieces != NULL && size >= 0 && size <= INT32_MAX && put_prefix(writer, field, total);
+    for (Py_ssize_t i = 0; is_good && i < count; i++) {
+        PyObject *piece = PyTuple_GetItem(pieces, i);
+        is_good = (size = PyObject_Size(piece)) >= 0 && put_piece(writer, field, piece, size);
+    }
+    Py_XDECREF(pieces);
+    return is_good;
+}
+
+static inline int put_integer(Writer *writer, const Field *field, PyObject *value)
+{
+    int overflow, bits = 8 * field->size;
+    if (!PyLong_CheckExact(value) && !PyLong_Check(value))
+        return 0;
+    int64_t number = PyLong_AsLongLongAndOverflow(value, &overflow);
+    int64_t above = field->type == SIGNED ? number >> (bits - 1) : number >> bits;
+    int fits = above == 0 || (above == -1 && field->type == SIGNED);
+    return !overflow && fits && put_number(writer, field->size, number);
+}
+
+/* Writes the value of a field that is no array, or one element of an array. The value must not be null. */
+static inline int put_value(Writer *writer, const Field *field, PyObject *value)
+{
+    Py_ssize_t size;
+    const char *text;
+    union {
+        double real;
+        int64_t bits;
+    } number;
+    switch (field->type) {
+    case SIGNED:
+    case UNSIGNED:
+        return put_integer(writer, field, value);
+    case BOOL:
+        return PyBool_Check(value) && put_number(writer, 1, value == Py_True);
+    case FLOAT:
+        number.real = PyFloat_CheckExact(value) ? PyFloat_AsDouble(value) : 0;
+        return PyFloat_CheckExact(value) && put_number(writer, 8, number.bits);
+    case UUID:
+        return PyBytes_Check(value) && put_piece(writer, field, value, UUID_BYTES);
+    case STRING:
+        return PyUnicode_Check(value) && (text = PyUnicode_AsUTF8AndSize(value, &size)) != NULL &&
+               size <= STRING_BYTES_MAX &&
+               (field->is_compact ? put_unsigned(writer, (uint64_t)size + 1) : put_number(writer, 2, size)) &&
+               put_raw(writer, text, (size_t)size);
+    case STRUCT:
+        return put_struct(writer, field->element, value);
+    default:
+        if (field->type == RECORDS && (PyList_Check(value) || PyTuple_Check(value)))
+            return put_pieces(writer, field, value);
+        return is_buffer(value) && (size = PyObject_Size(value)) >= 0 && put_prefix(writer, field, size) &&
+               put_piece(writer, field, value, size);
+    }
+}
+
+static int put_array(Writer *writer, const Field *field, PyObject *items)
+{
+    int is_list = PyList_CheckExact(items);
+    if (!is_list && !PyTuple_CheckExact(items))
+        return 0;
+    Py_ssize_t count = PyObject_Size(items);
+    int is_good = put_prefix(writer, field, count);
+    for (Py_ssize_t i = 0; is_good && i < count; i++) {
+        PyObject *item = Py_XNewRef(is_list ? PyList_GetItem(items, i) : PyTuple_GetItem(items, i));
+        is_good = item != NULL && put_value(writer, field, item);
+        Py_XDECREF(item);
+    }
+    return is_good;
+}
+
+static inline int put_field(Writer *writer, const Field *field, PyObject *value)
+{
+    int is_struct = field->type == STRUCT && !field->is_array;
+    if (value == Py_None)
+        return field->is_nullable &&
+               (is_struct ? put_number(writer, 1, field->presence == TAGGED ? 0 : -1) : put_prefix(writer, field, -1));
+    if (is_struct && field->is_nullable && !put_number(writer, 1, 1))
+        return 0;
+    return field->is_array ? put_array(writer, field, value) : put_value(writer, field, value);
+}
+
+/* Returns 1 if the value is the field's default, 0 if not, and -1 with an exception. */
+static inline int is_default(const Field *field, PyObject *value)
+{
+    if (value == field->default_value)
+        return 1;
+    if (field->is_array && field->default_value != Py_None && PyTuple_Check(value))
+        return PyTuple_Size(value) == 0;
+    return PyObject_RichCompareBool(value, field->default_value, Py_EQ);
+}
+
+/* Writes a tagged field. Its size comes before its value, so the value is encoded separately first. */
+static int put_tagged(Writer *writer, const Field *field, PyObject *value)
+{
+    Writer inner = {.bytes_max = writer->bytes_max};
+    int is_good = put_field(&inner, field, value) && put_unsigned(writer, (uint64_t)field->tag) &&
+                  put_unsigned(writer, inner.out.used) && put_raw(writer, inner.out.start, inner.out.used);
+    writer->codes += inner.codes;
+    writer->has_errors |= inner.has_errors;
+    PyMem_Free(inner.out.start);
+    return is_good;
+}
+
+static int put_struct(Writer *writer, const Table *table, PyObject *message)
+{
+    int is_good = Py_IS_TYPE(message, table->cls), has_tag_count = 0;
+    size_t tag_count_at = 0;
+    for (const Field *field = table->fields; is_good && field < table->fields + table->count; field++) {
+        /* A comparison or a length may run Python code, during which another thread could replace the value. */
+        PyObject *value = Py_XNewRef(*slot_of(message, field));
+        if (value == NULL)
+            return 0;
+        if (field->is_error_code && PyLong_Check(value) && PyObject_Not(value) == 1)
+            writer->codes++;
+        else if (field->is_error_code)
+            writer->has_errors = 1;
+        if (field->presence == IN_PLACE) {
+            is_good = put_field(writer, field, value);
+        } else if (field->presence != IGNORED) {
+            int is_unset = is_default(field, value);
+            is_good = is_unset == 1;
+            if (is_unset == 0 && field->presence == TAGGED) {
+                if (!has_tag_count)
+                    tag_count_at = writer->out.used;
+                is_good = (has_tag_count++ || put_number(writer, 1, 0)) && put_tagged(writer, field, value) &&
+                          ++writer->out.start[tag_count_at] < 0x80;
+            }
+        }
+        Py_DECREF(value);
+    }
+    return is_good && (has_tag_count || !table->is_flexible || put_number(writer, 1, 0));
+}
+
+/* Returns the written bytes, or None, and frees the writer's memory. */
+static PyObject *written_bytes(Writer *writer, int is_good)
+{
+    const char *start = (const char *)writer->out.start;
+    PyObject *bytes = is_good ? PyBytes_FromStringAndSize(start, (Py_ssize_t)writer->out.used) : not_plain();
+    PyMem_Free(writer->out.start);
+    return bytes;
+}
+
+PyDoc_STRVAR(encode_message_doc, "encode_message(table, message, bytes_max) -> bytes | None");
+
+static PyObject *encode_message(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    (void)module;
+    const Table *table = table_argument(arguments, count, 3);
+    if (table == NULL)
+        return NULL;
+    Writer writer = {.bytes_max = PyLong_AsSize_t(arguments[2])};
+    return written_bytes(&writer, !PyErr_Occurred() && put_struct(&writer, table, arguments[1]));
+}
+
+PyDoc_STRVAR(encode_response_doc,
+             "encode_response(table, message, correlation_id, has_flexible_header, bytes_max) -> (parts, codes) | None\n\n"
+             "The parts begin with the size and the header. `codes` is the number of error codes if all are NONE,\n"
+             "and -1 otherwise. It gives up if it would have to copy more than `bytes_max` bytes into one part.");
+
+static PyObject *encode_response(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    (void)module;
+    const Table *table = table_argument(arguments, count, 5);
+    if (table == NULL)
+        return NULL;
+    int64_t correlation_id = PyLong_AsLongLong(arguments[2]);
+    Writer writer = {.bytes_max = PyLong_AsSize_t(arguments[4])};
+    int is_good = !PyErr_Occurred() && (writer.parts = PyList_New(0)) != NULL &&
+                  begin_response(&writer.out, arguments[3] == Py_True, correlation_id) &&
+                  put_struct(&writer, table, arguments[1]) && finish_part(&writer) && writer.parts_bytes <= INT32_MAX;
+    PyMem_Free(writer.out.start);
+    int64_t codes = writer.has_errors ? -1 : writer.codes;
+    if (is_good) /* No other code has seen the first part yet, so it may still change. */
+        write_big((uint8_t *)PyBytes_AsString(PyList_GetItem(writer.parts, 0)), 4, (uint64_t)writer.parts_bytes - 4);
+    PyObject *result = is_good ? pack(writer.parts, &codes, 1, NULL) : not_plain();
+    Py_XDECREF(writer.parts);
+    return result;
+}
+
+/* Writes the key or the value of a coordinator record, after its length. A key begins with its record type, and a
+ * value with its version. */
+static int put_record_field(Writer *record, Writer *scratch, PyObject *tables, PyObject *message, PyObject *version,
+                            int is_key)
+{
+    if (message == Py_None)
+        return !is_key && put_unsigned(record, 1);
+    PyObject *versions = PyDict_GetItemWithError(tables, (PyObject *)Py_TYPE(message));
+    PyObject *capsule = versions == NULL ? NULL : PyDict_GetItemWithError(versions, version);
+    const Table *table = capsule == NULL ? NULL : PyCapsule_GetPointer(capsule, TABLE_NAME);
+    scratch->out.used = 0;
+    return table != NULL && put_number(scratch, 2, is_key ? table->record_type : PyLong_AsLong(version)) &&
+           put_struct(scratch, table, message) && put_unsigned(record, 2 * scratch->out.used) &&
+           put_raw(record, scratch->out.start, scratch->out.used);
+}
+
+PyDoc_STRVAR(encode_records_doc,
+             "encode_records(record_table, tables, records) -> bytes | None\n\n"
+             "Returns the uncompressed payload of a batch of coordinator records that have one timestamp.\n"
+             "`tables` maps a class and then a version to a table, and `record_table` describes CoordinatorRecord.");
+
+static PyObject *encode_records(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    (void)module;
+    const Table *layout = table_argument(arguments, count, 3);
+    if (layout == NULL)
+        return NULL;
+    PyObject *tables = arguments[1], *records = PySequence_Tuple(arguments[2]), *zero = PyLong_FromLong(0);
+    Writer batch = {.bytes_max = INT32_MAX}, record = batch, scratch = batch;
+    int is_good = records != NULL && layout->count == 3;
+    for (Py_ssize_t i = 0; is_good && i < PyTuple_Size(records); i++) {
+        PyObject *item = PyTuple_GetItem(records, i), *fields[3]; /* The key, the value and its version. */
+        is_good = Py_IS_TYPE(item, layout->cls);
+        for (int j = 0; is_good && j < 3; j++)
+            is_good = (fields[j] = *slot_of(item, &layout->fields[j])) != NULL;
+        record.out.used = 0;
+        /* The attributes and the timestamp delta, the offset delta, the key, the value, and the number of headers. */
+        is_good = is_good && put_number(&record, 2, 0) && put_unsigned(&record, 2 * (uint64_t)i) &&
+                  put_record_field(&record, &scratch, tables, fields[0], zero, 1) &&
+                  put_record_field(&record, &scratch, tables, fields[1], fields[2], 0) && put_number(&record, 1, 0) &&
+                  put_unsigned(&batch, 2 * record.out.used) && put_raw(&batch, record.out.start, record.out.used);
+    }
+    Py_XDECREF(records);
+    Py_XDECREF(zero);
+    PyMem_Free(record.out.start);
+    PyMem_Free(scratch.out.start);
+    return written_bytes(&batch, is_good);
+}
