@@ -11,7 +11,7 @@ import ipaddress
 import re
 from collections.abc import Iterator
 
-from config import authorizer
+from config import authorizer, tiered_storage
 from config.assignors import SERVED_ASSIGNORS, unserved_assignors
 from config.authorizer import CLASS, STANDARD, allows_without_acl, has_authorizer, super_users
 from config.definition import ConfigError, ConfigKey, Effect
@@ -74,6 +74,7 @@ def relation_problems(config: NodeConfig) -> list[str]:
         _limit_problems,
         _selector_problems,
         authorizer.problems,
+        tiered_storage.problems,
     )
     return [problem for part in parts for problem in part(config)]
 
@@ -126,7 +127,7 @@ def _for_no_listener(config: NodeConfig) -> Iterator[str]:
 
 def find_key(name: str) -> ConfigKey | None:
     """Returns the key of a name, which may have the form `listener.name.NAME.KEY`; None if there is none."""
-    key = BROKER_KEYS.get(name)
+    key = BROKER_KEYS.get(name) or tiered_storage.find_plugin_key(name)
     match = None if key else _LISTENER_KEY.fullmatch(name)
     if match is None:
         return key
@@ -148,6 +149,8 @@ def refusals(config: NodeConfig) -> dict[str, str]:
             found[name] = REFUSALS[reason]
     if refused_class:
         found[authorizer.CLASS] = refused_class
+    if refused_store := tiered_storage.refusal(config):
+        found[tiered_storage.SYSTEM_ENABLE] = refused_store
     for endpoint in config.listeners:
         protocol = config.requested_security_protocols[endpoint.listener_name]
         if protocol != "PLAINTEXT" and PROTOCOL_MAP in config.insecure_ignore:
@@ -169,7 +172,12 @@ def notices(config: NodeConfig) -> list[str]:
 
 
 def unknown_keys(config: NodeConfig) -> list[str]:
-    return sorted(name for name in config.original if find_key(name) is None and refused_unknown(name) is None)
+    prefix = config.remote_log_storage_manager_impl_prefix
+    return sorted(
+        name
+        for name in config.original
+        if not (find_key(name) or refused_unknown(name) or tiered_storage.find_plugin_key(name, prefix))
+    )
 
 
 def refused_unknown(name: str) -> str | None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import os.path
 from collections.abc import Collection, Mapping
 
+from config import tiered_storage
 from config.attributes import BrokerAttributes
 from config.definition import ConfigError, ConfigValue, as_int, as_list, as_str
 from config.keys import BROKER_KEYS
@@ -140,6 +141,10 @@ class NodeConfig(BrokerAttributes):
     @property
     def is_controller(self) -> bool:
         return "controller" in self.process_roles
+
+    @property
+    def is_tiering_enabled(self) -> bool:
+        return tiered_storage.is_requested(self) and tiered_storage.refusal(self) is None
 
     @property
     def broker_listeners(self) -> list[Endpoint]:

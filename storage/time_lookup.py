@@ -34,10 +34,18 @@ def first_at_or_after(
             continue
         position = segment.offset_index.lookup(max(segment.time_index.lookup(timestamp), start_offset))
         for batch in segment.batches(position):
-            if batch.max_timestamp >= timestamp:
-                for record in _records(batch, max_decompressed_bytes):
-                    if record.timestamp >= timestamp and record.offset >= start_offset:
-                        return _timestamp_and_offset(batch, record)
+            if (found := first_in_batch(batch, timestamp, start_offset, max_decompressed_bytes)) is not None:
+                return found
+    return None
+
+
+def first_in_batch(
+    batch: RecordBatch, timestamp: int, start_offset: int, max_decompressed_bytes: int
+) -> TimestampAndOffset | None:
+    if batch.max_timestamp >= timestamp:
+        for record in _records(batch, max_decompressed_bytes):
+            if record.timestamp >= timestamp and record.offset >= start_offset:
+                return _timestamp_and_offset(batch, record)
     return None
 
 

@@ -150,7 +150,6 @@ def test_late_heartbeats_are_warned_about() -> None:
         ("principal.builder.class=com.example.Builder", "principal-builder"),
         ("create.topic.policy.class.name=com.example.Policy", "policies"),
         ("alter.config.policy.class.name=com.example.Policy", "policies"),
-        ("remote.log.storage.system.enable=true", "remote-storage"),
         ("client.quota.callback.class=com.example.Callback", "quota-callback"),
         ("config.providers=file", "config-providers"),
     ],

@@ -1,0 +1,116 @@
+"""The disk cache of remote segments. A block is a few megabytes of a segment, decompressed and decrypted.
+
+Each block is a file without a name, on the disk of a log directory. So responses are file ranges for `sendfile`,
+eviction only drops a reference while senders keep theirs, and a crash leaves nothing to clean up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from broker.environment.environment import Environment
+from broker.environment.store_clients import CONCURRENCY, Lane
+from broker.tiering.download_cache import DownloadCache
+from broker.tiering.store_settings import StoreSettings
+from storage.files import File
+from storage.remote.errors import LocalFileError
+from storage.remote.manifest import Manifest
+from storage.remote.segment_jobs import DownloadRange
+
+_TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
+_FREE_SPACE_SHARE: Final = 4
+"""The cache takes at most a quarter of the space that the logs leave free."""
+
+
+class Block(NamedTuple):
+    file: File
+    size: int
+    directory: str
+
+
+class SegmentBlocks:
+    """One segment's view of the cache."""
+
+    __slots__ = ("_cache", "_manifest", "block_bytes", "name", "size")
+
+    def __init__(self, cache: BlockCache, name: str, manifest: Manifest) -> None:
+        self._cache = cache
+        self._manifest = manifest
+        self.name = name
+        self.size = manifest.size
+        wanted, chunk_bytes = cache.settings.block_bytes, manifest.chunk_bytes
+        self.block_bytes = wanted if manifest.is_plain else max(1, wanted // chunk_bytes) * chunk_bytes
+
+    def cached(self, number: int) -> Block | None:
+        return self._cache.blocks.cached((self.name, number))
+
+    async def get(self, number: int) -> Block:
+        return await self._cache.blocks.get((self.name, number), partial(self._download, number))
+
+    def read_ahead(self, first: int) -> None:
+        """Starts to download the blocks from number `first` on, unless that would delay other downloads."""
+        blocks = self._cache.blocks
+        # Blocks that are evicted before they are read would be downloaded twice.
+        size = min(self._cache.settings.read_ahead_bytes, blocks.limits.max_bytes // 4)
+        start = first * self.block_bytes
+        for position in range(start, min(start + size, self.size), self.block_bytes):
+            if blocks.download_count >= CONCURRENCY[Lane.READ]:
+                return
+            number = position // self.block_bytes
+            blocks.prefetch((self.name, number), partial(self._download, number))
+
+    async def _download(self, number: int) -> Block:
+        position = number * self.block_bytes
+        size = min(self.block_bytes, self.size - position)
+        job = DownloadRange.of(self.name, self._manifest, position, size, self._cache.settings.key_pairs)
+        return await self._cache.download(job)
+
+
+class BlockCache:
+    def __init__(
+        self,
+        settings: StoreSettings,
+        environment: Environment,
+        directories: Sequence[str],
+        run_download: Callable[[DownloadRange, Sequence[File]], Awaitable[None]],
+    ) -> None:
+        self.settings = settings
+        self._files = environment.files
+        self._directories = [settings.cache_path] if settings.cache_path else list(directories)
+        self._run_download = run_download
+        # One thread, so that all files can be created under one name.
+        self._lane = environment.executor.lane("remote-cache")
+        self.blocks: DownloadCache[Block] = DownloadCache(
+            settings.block_cache, environment.clock, lambda block: block.size, self._dispose
+        )
+
+    def _dispose(self, blocks: list[Block]) -> None:
+        # Closing the last descriptor frees the file's pages, which takes too long for the event loop.
+        self._lane.run(blocks.clear)
+
+    async def download(self, job: DownloadRange) -> Block:
+        file, directory, free_bytes = await self._lane.run(self._create_file, tuple(self._directories))
+        max_bytes = min(self.settings.block_cache.max_bytes, (free_bytes + self.blocks.size) // _FREE_SPACE_SHARE)
+        self.blocks.limits = self.blocks.limits._replace(max_bytes=max_bytes)
+        self.blocks.trim()
+        try:
+            await self._run_download(job, (file,))
+        except LocalFileError:
+            # The disk is full or broken, so the next download tries another.
+            self._directories.sort(key=directory.__eq__)
+            raise
+        return Block(file, job.size, directory)
+
+    def _create_file(self, directories: Sequence[str]) -> tuple[File, str, int]:
+        problems = []
+        for directory in directories:
+            path = f"{directory}/{_TEMPORARY_NAME.format(node_id=self.settings.node_id)}"
+            try:
+                file = self._files.open(path, create=True)
+                self._files.remove(path)
+                return file, directory, self._files.disk_usage(directory)[1]
+            except OSError as error:
+                problems.append(f"{directory}: {error.strerror}")
+        raise LocalFileError(f"cannot create a file for the cache of remote segments in {'; '.join(problems)}")

@@ -1,0 +1,116 @@
+"""A cache of downloads, bounded in bytes and entries, that evicts the least recently used.
+
+Concurrent requests for one key share a download. It continues when its callers give up, so that a client that retries
+makes progress however slow the store is. Failures are not cached.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Hashable
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from broker.environment.environment import Clock
+from storage.remote.errors import StoreUnavailableError
+
+V = TypeVar("V")
+
+MAX_DOWNLOADS: Final = 256
+"""Running or waiting for the I/O process."""
+
+
+class CacheLimits(NamedTuple):
+    max_bytes: int
+    max_entries: int
+    max_idle_s: float
+
+
+class DownloadCache(Generic[V]):
+    def __init__(
+        self,
+        limits: CacheLimits,
+        clock: Clock,
+        size_of: Callable[[V], int],
+        dispose: Callable[[list[V]], object] = list.clear,
+    ) -> None:
+        """`dispose` gets the only reference to a list of evicted values."""
+        self.limits = limits
+        self.size = 0
+        self._clock = clock
+        self._size_of = size_of
+        self._dispose = dispose
+        self._entries: OrderedDict[Hashable, tuple[V, float]] = OrderedDict()
+        self._downloads: dict[Hashable, asyncio.Task[V]] = {}
+        self._expiry: asyncio.TimerHandle | None = None
+
+    @property
+    def download_count(self) -> int:
+        return len(self._downloads)
+
+    def cached(self, key: Hashable) -> V | None:
+        entry = self._entries.get(key)
+        if entry is None:
+            return None
+        self._entries[key] = (entry[0], self._clock.monotonic())
+        self._entries.move_to_end(key)
+        return entry[0]
+
+    async def get(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> V:
+        value = self.cached(key)
+        return value if value is not None else await asyncio.shield(self._start(key, download))
+
+    def prefetch(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> None:
+        if key not in self._entries:
+            self._start(key, download)
+
+    def _start(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> asyncio.Task[V]:
+        task = self._downloads.get(key)
+        if task is None:
+            if len(self._downloads) >= MAX_DOWNLOADS:
+                raise StoreUnavailableError(f"{MAX_DOWNLOADS} downloads from the object store are already waiting")
+            task = self._downloads[key] = asyncio.create_task(self._download(key, download))
+            # Nobody may be waiting for it. The next request repeats it and gets the error.
+            task.add_done_callback(lambda done: done.cancelled() or done.exception())
+        return task
+
+    async def _download(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> V:
+        try:
+            value = await download()
+        finally:
+            del self._downloads[key]
+        self._entries[key] = (value, self._clock.monotonic())
+        self.size += self._size_of(value)
+        self.trim()
+        return value
+
+    def trim(self) -> None:
+        """Evicts entries beyond the limits. The newest stays even if it alone is too large, until it is idle."""
+        evicted: list[V] = []
+        limits, now = self.limits, self._clock.monotonic()
+        while self._entries:
+            is_full = len(self._entries) > limits.max_entries or self.size > limits.max_bytes
+            used_s = next(iter(self._entries.values()))[1]
+            if not (is_full and len(self._entries) > 1) and now - used_s < limits.max_idle_s:
+                break
+            evicted.append(self._entries.popitem(last=False)[1][0])
+            self.size -= self._size_of(evicted[-1])
+        if evicted:
+            self._dispose(evicted)
+        if self._entries and self._expiry is None:
+            self._expiry = asyncio.get_running_loop().call_later(min(max(limits.max_idle_s, 1), 60), self._expire)
+
+    def _expire(self) -> None:
+        self._expiry = None
+        self.trim()
+
+    async def close(self) -> None:
+        downloads = list(self._downloads.values())
+        for task in downloads:
+            task.cancel()
+        if downloads:
+            await asyncio.wait(downloads)
+        if self._expiry is not None:
+            self._expiry.cancel()
+        self._entries.clear()
+        self.size = 0

@@ -1,0 +1,180 @@
+"""Finds batches in one remote segment, by offset or by timestamp.
+
+The segment's index leads near the batch, and the batch headers in the cached blocks lead to it. A reader serves one
+request. Counterpart: RemoteLogManager.read and lookupTimestamp.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from struct import Struct
+from typing import Final, NamedTuple
+
+from broker.environment.environment import Executor
+from broker.environment.file_range import FileRange
+from broker.tiering.block_cache import Block, SegmentBlocks
+from protocol.errors import ApiError, DecodeError, ErrorCode
+from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MESSAGE_BYTES_MIN, read_batch
+from protocol.wire import Buffer
+from storage.offset_index import OffsetIndex
+from storage.remote.errors import LocalFileError
+from storage.time_lookup import TimestampAndOffset, first_in_batch
+
+_HEADER: Final = Struct(">qi4xB6xi8xq")
+"""Base offset, length, magic, last offset delta and largest timestamp. The last two exist only in format 2."""
+_SEARCH_BYTES: Final = 8192
+
+
+class RemoteSlice(NamedTuple):
+    """Whole batches of a remote segment."""
+
+    ranges: list[FileRange]
+    size: int
+    first_batch_size: int
+    upper_bound_offset: int
+    """Above every offset in the slice."""
+
+
+class _Batch(NamedTuple):
+    position: int
+    end: int
+    base_offset: int
+    last_offset: int
+    max_timestamp: int | None
+    """None in the formats before 2."""
+
+
+class SegmentReader:
+    def __init__(self, blocks: SegmentBlocks, index: OffsetIndex, executor: Executor) -> None:
+        self._blocks = blocks
+        self._index = index
+        self._executor = executor
+        self._held: dict[int, Block] = {}
+        """The blocks of the current batch and later ones, which must survive eviction from the cache."""
+        self._buffer: Buffer = b""
+        self._buffer_position = 0
+
+    async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
+        """Returns the batch that has `offset`, or else the next one, and further batches within `max_bytes`.
+
+        Only the first batch is waited for; the others are included if they are cached. All batches end below
+        `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`.
+        """
+        first = await self._find(offset)
+        if first is None:
+            return None
+        if first.last_offset >= end_offset:
+            return RemoteSlice([], 0, 0, offset)
+        await self._ranges(first.position, first.end)
+        limit = self._cached_end(first.end, min(first.position + max_bytes, self._blocks.size))
+        end, upper_bound_offset = await self._end_of_batches(first, limit, end_offset)
+        ranges = await self._ranges(first.position, end)
+        self._blocks.read_ahead((end - 1) // self._blocks.block_bytes + 1)
+        return RemoteSlice(ranges, end - first.position, first.end - first.position, upper_bound_offset)
+
+    async def first_at_or_after(
+        self, timestamp: int, from_offset: int, start_offset: int, max_decompressed_bytes: int
+    ) -> TimestampAndOffset | None:
+        """Finds the first record from `start_offset` on that is not older than `timestamp`.
+
+        The search begins at `from_offset`, which comes from the time index.
+        """
+        position = self._index.lookup(max(from_offset, start_offset))
+        while position < self._blocks.size:
+            self._release_before(position)
+            batch = await self._batch_at(position)
+            if batch.last_offset >= start_offset and (batch.max_timestamp is None or batch.max_timestamp >= timestamp):
+                data = await self._read(position, batch.end)
+                found = await self._executor.run(_search, data, timestamp, start_offset, max_decompressed_bytes)
+                if found is not None:
+                    return found
+            position = batch.end
+        return None
+
+    async def _find(self, offset: int) -> _Batch | None:
+        position = self._index.lookup(offset)
+        while position < self._blocks.size:
+            self._release_before(position)
+            batch = await self._batch_at(position)
+            if batch.last_offset >= offset:
+                return batch
+            position = batch.end
+        return None
+
+    def _cached_end(self, start: int, limit: int) -> int:
+        """Returns how far the bytes from `start` on are cached, up to `limit`, and holds their blocks."""
+        block_bytes = self._blocks.block_bytes
+        for number in range(start // block_bytes, -(-limit // block_bytes)):
+            block = self._held.get(number) or self._blocks.cached(number)
+            if block is None:
+                return number * block_bytes
+            self._held[number] = block
+        return limit
+
+    async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
+        """Returns the end of the last batch within `limit` and below `end_offset`, and an offset above its records."""
+        positions = self._index.positions
+        slot = bisect_right(positions, min(limit - _HEADER.size, self._index.lookup(end_offset)))
+        position = max(first.end, positions[slot - 1] if slot else 0)
+        upper_bound_offset = first.last_offset + 1 if position == first.end else None
+        while position + _HEADER.size <= limit:
+            batch = await self._batch_at(position)
+            if batch.end > limit or batch.last_offset >= end_offset:
+                return position, upper_bound_offset or batch.base_offset
+            position, upper_bound_offset = batch.end, batch.last_offset + 1
+        assert upper_bound_offset is not None
+        return position, upper_bound_offset
+
+    async def _batch_at(self, position: int) -> _Batch:
+        size, start = self._blocks.size, position - self._buffer_position
+        if not 0 <= start <= len(self._buffer) - _HEADER.size:
+            # Reads into the next block only for a header that continues there.
+            block_end = position - position % self._blocks.block_bytes + self._blocks.block_bytes
+            end = max(min(position + _SEARCH_BYTES, block_end), position + _HEADER.size)
+            # A message of an old format may be shorter than the header.
+            self._buffer = (await self._read(position, min(end, size))).ljust(_HEADER.size, b"\0")
+            self._buffer_position, start = position, 0
+        base_offset, length, magic, delta, max_timestamp = _HEADER.unpack_from(self._buffer, start)
+        end = position + LOG_OVERHEAD_BYTES + length
+        if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC or end > size:
+            raise ApiError(
+                ErrorCode.CORRUPT_MESSAGE,
+                f"remote segment {self._blocks.name} at position {position}: length {length}, magic {magic}",
+            )
+        if magic < CURRENT_MAGIC:
+            return _Batch(position, end, base_offset, base_offset, None)
+        return _Batch(position, end, base_offset, base_offset + delta, max_timestamp)
+
+    async def _read(self, start: int, end: int) -> bytes:
+        parts = []
+        try:
+            for each in await self._ranges(start, end):
+                data = each.read_nowait(0, each.size)
+                parts.append(data if data is not None else await self._executor.run(each.read, 0, each.size))
+        except OSError as error:
+            raise LocalFileError(f"cannot read the cache of remote segments: {error}") from None
+        return b"".join(parts)
+
+    async def _ranges(self, start: int, end: int) -> list[FileRange]:
+        ranges = []
+        while start < end:
+            number, position = divmod(start, self._blocks.block_bytes)
+            block = self._held.get(number)
+            if block is None:
+                block = self._held[number] = await self._blocks.get(number)
+            ranges.append(FileRange(block.file, position, min(block.size - position, end - start), block.directory))
+            start += ranges[-1].size
+        return ranges
+
+    def _release_before(self, position: int) -> None:
+        for number in [number for number in self._held if number < position // self._blocks.block_bytes]:
+            del self._held[number]
+
+
+def _search(data: bytes, timestamp: int, start_offset: int, max_decompressed_bytes: int) -> TimestampAndOffset | None:
+    try:
+        batch = read_batch(memoryview(data), 0, len(data))
+    except DecodeError as error:
+        raise ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)) from None
+    assert batch is not None
+    return first_in_batch(batch, timestamp, start_offset, max_decompressed_bytes)

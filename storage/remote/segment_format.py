@@ -1,0 +1,102 @@
+"""The names and the options of a remote segment's objects, as in Aiven's tiered storage plug-in.
+
+TOPIC-TOPIC_ID/PARTITION/START_OFFSET-SEGMENT_ID.log            the segment, in chunks
+                                                .indexes        its indexes, one after another
+                                                .rsm-manifest   written last: see manifest.py
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from protocol.ids import uuid_to_string
+from protocol.wire import encode_unsigned_varint
+
+if TYPE_CHECKING:
+    from storage.remote.segment_metadata import RemoteSegment
+
+LOG_SUFFIX: Final = ".log"
+INDEXES_SUFFIX: Final = ".indexes"
+MANIFEST_SUFFIX: Final = ".rsm-manifest"
+CUSTOM_METADATA_FIELDS: Final = ("REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY")
+"""In the order of their tags."""
+
+
+class SegmentIndexes(NamedTuple):
+    """The contents of the files beside a segment, in the order of `manifest.INDEX_NAMES`."""
+
+    offset: bytes
+    timestamp: bytes
+    producer_snapshot: bytes
+    leader_epochs: bytes
+    transaction: bytes | None
+
+
+class KeyPair(NamedTuple):
+    id: str
+    public_key_file: str
+    private_key_file: str
+
+
+class SegmentFormat(NamedTuple):
+    """The options for new segments. Reading follows each segment's manifest instead."""
+
+    chunk_bytes: int = 4 << 20
+    compresses: bool = False
+    skips_compressed_segments: bool = False
+    """Whether a segment stays uncompressed if the producer compressed its first batch."""
+    key_pair: KeyPair | None = None
+    """Set if segments are encrypted."""
+
+
+def segment_name(segment: RemoteSegment) -> str:
+    """Returns the common start of the keys of a segment's objects."""
+    folder = f"{segment.topic}-{uuid_to_string(segment.topic_id)}/{segment.partition}"
+    return f"{folder}/{segment.start_offset:020d}-{uuid_to_string(segment.id)}"
+
+
+def segment_keys(segment: RemoteSegment) -> tuple[str, ...]:
+    """Returns the keys of a segment's objects, in the order in which they are written."""
+    return tuple(segment_name(segment) + suffix for suffix in (LOG_SUFFIX, INDEXES_SUFFIX, MANIFEST_SUFFIX))
+
+
+def manifest_fields(segment: RemoteSegment) -> dict[str, object]:
+    """Returns the copy of the segment's metadata that a manifest carries. Readers ignore it."""
+    partition = {"topic": segment.topic, "partition": segment.partition}
+    return {
+        "remoteLogSegmentId": {
+            "topicIdPartition": {"topicId": uuid_to_string(segment.topic_id), "topicPartition": partition},
+            "id": uuid_to_string(segment.id),
+        },
+        "startOffset": segment.start_offset,
+        "endOffset": segment.end_offset,
+        "maxTimestampMs": segment.max_timestamp_ms,
+        "brokerId": segment.broker_id,
+        "eventTimestampMs": segment.event_timestamp_ms,
+        "segmentLeaderEpochs": {str(epoch): offset for epoch, offset in segment.leader_epochs},
+        "txnIdxEmpty": segment.is_txn_index_empty,
+    }
+
+
+def encode_custom_metadata(fields: frozenset[str], stored_bytes: int, prefix: str, name: str) -> bytes | None:
+    """Returns the chosen fields as Kafka's tagged fields; None if there are none.
+
+    They are never read back: Aiven's plug-in finds a manifest under the current prefix too, and a restored copy of a
+    cluster must not follow them to the objects of the original.
+    """
+    values = (_varlong(stored_bytes), _compact_string(prefix), _compact_string(name))
+    tagged = [
+        encode_unsigned_varint(tag) + encode_unsigned_varint(len(value)) + value
+        for tag, value in enumerate(values)
+        if CUSTOM_METADATA_FIELDS[tag] in fields
+    ]
+    return encode_unsigned_varint(len(tagged)) + b"".join(tagged) if tagged else None
+
+
+def _varlong(value: int) -> bytes:
+    return encode_unsigned_varint(value << 1)
+
+
+def _compact_string(text: str) -> bytes:
+    data = text.encode()
+    return encode_unsigned_varint(len(data) + 1) + data

@@ -1,0 +1,277 @@
+"""The jobs that write and read the objects of remote segments. They run in the node's I/O process."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+
+from protocol.wire import Buffer
+from storage import transaction_index
+from storage.files import File
+from storage.offset_index import CorruptIndexError, OffsetIndex
+from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError
+from storage.remote.jobs import read_range
+from storage.remote.manifest import INDEX_NAMES, ByteRange, Encryption, Manifest, decode_manifest, encode_manifest
+from storage.remote.object_store import ObjectStore
+from storage.remote.segment_format import (
+    INDEXES_SUFFIX,
+    LOG_SUFFIX,
+    MANIFEST_SUFFIX,
+    KeyPair,
+    SegmentFormat,
+    SegmentIndexes,
+)
+from storage.time_index import TimeIndex
+
+if TYPE_CHECKING:
+    from storage.remote.encryption import SegmentCipher
+
+Index: TypeAlias = OffsetIndex | TimeIndex | list[transaction_index.AbortedTransaction]
+
+_MAGIC_POSITION: Final = 16
+_CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
+"""The byte of a batch that has its codec, by magic."""
+_CODEC_MASK: Final = 7
+
+
+@dataclass(frozen=True, slots=True)
+class CopySegment:
+    """Uploads the first `size` bytes of the passed file with their indexes. Returns the size of the three objects."""
+
+    name: str
+    size: int
+    indexes: SegmentIndexes
+    segment_fields: Mapping[str, object]
+    format: SegmentFormat
+    max_bytes_per_second: int | None = None
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> int:
+        [file], options = files, self.format
+        cipher = _new_cipher(options.key_pair)
+        compresses = options.compresses and not (options.skips_compressed_segments and _is_compressed(file))
+        positions: Sequence[int]
+        if cipher is None and not compresses:
+            parts: Iterator[bytes] = read_range(file, 0, self.size)
+            positions = range(0, self.size, options.chunk_bytes)
+        else:
+            positions = []
+            chunks = read_range(file, 0, self.size, options.chunk_bytes)
+            parts = _noting_positions(_transform(chunks, compresses, cipher), positions)
+        stored_size = store.put(self.name + LOG_SUFFIX, _limit_rate(parts, self.max_bytes_per_second))
+
+        # As in Aiven's plug-in, an empty index stays empty.
+        indexes = [cipher.encrypt(data) if cipher and data else data for data in self.indexes if data is not None]
+        starts = itertools.accumulate(map(len, indexes), initial=0)
+        places = {name: ByteRange(at, len(data)) for name, at, data in zip(INDEX_NAMES, starts, indexes, strict=False)}
+        indexes_size = store.put(self.name + INDEXES_SUFFIX, indexes)
+
+        encryption, overhead = (cipher.encryption, cipher.OVERHEAD_BYTES) if cipher else (None, 0)
+        manifest = Manifest(self.size, options.chunk_bytes, positions, stored_size, compresses, encryption, places)
+        encoded = encode_manifest(manifest, self.segment_fields, overhead)
+        return stored_size + indexes_size + store.put(self.name + MANIFEST_SUFFIX, (encoded,))
+
+
+def _is_compressed(file: File) -> bool:
+    header = file.pread(max(_CODEC_POSITIONS.values()) + 1, 0).ljust(32, b"\0")
+    return bool(header[_CODEC_POSITIONS.get(header[_MAGIC_POSITION], 0)] & _CODEC_MASK)
+
+
+def _transform(chunks: Iterator[bytes], compresses: bool, cipher: SegmentCipher | None) -> Iterator[bytes]:
+    if compresses:
+        import zstandard
+
+        # Aiven's plug-in allocates by the content size in the frame.
+        chunks = map(zstandard.ZstdCompressor(write_content_size=True, write_checksum=True).compress, chunks)
+    return chunks if cipher is None else map(cipher.encrypt, chunks)
+
+
+def _noting_positions(chunks: Iterable[bytes], positions: list[int]) -> Iterator[bytes]:
+    position = 0
+    for chunk in chunks:
+        positions.append(position)
+        position += len(chunk)
+        yield chunk
+
+
+class _UploadPacer:
+    """Spaces the parts of all uploads of this process."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._next_s = 0.0
+
+    def wait(self, duration_s: float) -> None:
+        with self._lock:
+            now = time.monotonic()
+            start = max(now, self._next_s)
+            self._next_s = start + duration_s
+        time.sleep(start - now)
+
+
+_PACER: Final = _UploadPacer()
+
+
+def _limit_rate(parts: Iterator[bytes], bytes_per_second: int | None) -> Iterator[bytes]:
+    for part in parts:
+        if bytes_per_second is not None:
+            _PACER.wait(len(part) / bytes_per_second)
+        yield part
+
+
+@dataclass(frozen=True, slots=True)
+class FetchIndexes:
+    name: str
+    key_pairs: tuple[KeyPair, ...] = ()
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> SegmentIndexes:
+        manifest = read_manifest(store, self.name)
+        key = self.name + INDEXES_SUFFIX
+        data = store.get_range(key, 0, max(position + size for position, size in manifest.indexes.values()))
+        found = {
+            name: _decrypt_index(data[position : position + size], manifest, self.key_pairs, self.name)
+            for name, (position, size) in manifest.indexes.items()
+        }
+        offset, timestamp, producer_snapshot, leader_epochs = (found[name] for name in INDEX_NAMES[:-1])
+        return SegmentIndexes(offset, timestamp, producer_snapshot, leader_epochs, found.get("transaction"))
+
+
+class LoadedIndex(NamedTuple):
+    manifest: Manifest
+    entries: Index
+    size: int
+    """The size of the index's file."""
+    damage: str | None = None
+    """Why an offset or time index is unusable. `entries` is empty then, which is correct but slow."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoadIndex:
+    """Reads the manifest and decodes one index: `offset`, `timestamp` or `transaction`."""
+
+    name: str
+    index_name: str
+    base_offset: int
+    key_pairs: tuple[KeyPair, ...] = ()
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> LoadedIndex:
+        manifest = read_manifest(store, self.name)
+        key, place = self.name + INDEXES_SUFFIX, manifest.indexes.get(self.index_name, ByteRange(0, 0))
+        stored = store.get_range(key, *place) if place.size else b""
+        data = _decrypt_index(stored, manifest, self.key_pairs, self.name)
+        try:
+            return LoadedIndex(manifest, self._decode(data, manifest), len(data))
+        except CorruptIndexError as error:
+            damage = f"the {self.index_name} index in {key} is corrupt: {error}"
+            if self.index_name == "transaction":
+                raise CorruptObjectError(damage) from None
+            return LoadedIndex(manifest, self._decode(b"", manifest), 0, damage)
+
+    def _decode(self, data: bytes, manifest: Manifest) -> Index:
+        if self.index_name == "offset":
+            return OffsetIndex.decode(self.base_offset, data, manifest.size)
+        if self.index_name == "timestamp":
+            return TimeIndex.decode(self.base_offset, data)
+        return transaction_index.decode(self.base_offset, data)
+
+
+def read_manifest(store: ObjectStore, name: str) -> Manifest:
+    return decode_manifest(store.get(name + MANIFEST_SUFFIX), name + MANIFEST_SUFFIX)
+
+
+def _decrypt_index(data: Buffer, manifest: Manifest, key_pairs: tuple[KeyPair, ...], name: str) -> bytes:
+    cipher = _open_cipher(manifest.encryption, key_pairs, name) if data else None
+    return bytes(data) if cipher is None else cipher.decrypt(data, name + INDEXES_SUFFIX)
+
+
+@dataclass(frozen=True, slots=True)
+class DownloadRange:
+    """Writes a range of the original segment to the start of the passed file."""
+
+    name: str
+    size: int
+    chunks: tuple[ByteRange, ...]
+    """Adjacent ranges of the `.log` object."""
+    chunk_bytes: int
+    is_compressed: bool
+    encryption: Encryption | None
+    key_pairs: tuple[KeyPair, ...]
+
+    @classmethod
+    def of(cls, name: str, manifest: Manifest, position: int, size: int, keys: tuple[KeyPair, ...]) -> DownloadRange:
+        """Unless the segment is plain, the range must consist of whole chunks."""
+        if manifest.is_plain:
+            return cls(name, size, (ByteRange(position, size),), size, False, None, ())
+        chunk_bytes = manifest.chunk_bytes
+        chunks = manifest.stored_chunks(position // chunk_bytes, -(-(position + size) // chunk_bytes))
+        return cls(name, size, tuple(chunks), chunk_bytes, manifest.is_compressed, manifest.encryption, keys)
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
+        [file], key, start = files, self.name + LOG_SUFFIX, self.chunks[0].position
+        cipher = _open_cipher(self.encryption, self.key_pairs, self.name)
+        stored = memoryview(store.get_range(key, start, sum(chunk.size for chunk in self.chunks)))
+        written = 0
+        for position, size in self.chunks:
+            expected = min(self.chunk_bytes, self.size - written)
+            data: Buffer = stored[position - start : position - start + size]
+            if cipher is not None:
+                data = cipher.decrypt(data, key)
+            if self.is_compressed:
+                data = _decompress(data, expected, key)
+            if len(data) != expected:
+                raise CorruptObjectError(f"the chunk at {position} of {key} has {len(data)} bytes, not {expected}")
+            written += file.pwritev((data,), written)
+
+
+def _decompress(frame: Buffer, size: int, key: str) -> bytes:
+    import zstandard
+
+    try:
+        if zstandard.frame_content_size(frame) not in (size, -1):
+            raise CorruptObjectError(f"a chunk of {key} does not decompress to {size} bytes")
+        return zstandard.ZstdDecompressor().decompress(frame, max_output_size=size)
+    except zstandard.ZstdError as error:
+        raise CorruptObjectError(f"a chunk of {key} cannot be decompressed: {error}") from None
+
+
+@dataclass(frozen=True, slots=True)
+class CheckStore:
+    """Writes, reads and deletes a small object, and tries the encryption keys. Raises StoreError."""
+
+    key: str
+    key_pairs: tuple[KeyPair, ...] = ()
+    writes: bool = True
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
+        for key_pair in self.key_pairs:
+            _new_cipher(key_pair)
+        if not self.writes:
+            next(store.list(self.key + "/"), None)
+            return
+        content = b"A Barnabas node checks its access with this object.\n"
+        store.put(self.key, (content,))
+        try:
+            if store.get(self.key) != content:
+                raise StoreAccessError(f"the store returns other bytes for {self.key} than were written")
+        except ObjectNotFoundError:
+            return  # A node with the same id, of another cluster on this prefix, has deleted it.
+        store.delete((self.key,))
+
+
+def _new_cipher(key_pair: KeyPair | None) -> SegmentCipher | None:
+    if key_pair is None:
+        return None
+    from storage.remote.encryption import new_cipher
+
+    return new_cipher(key_pair)
+
+
+def _open_cipher(encryption: Encryption | None, key_pairs: tuple[KeyPair, ...], name: str) -> SegmentCipher | None:
+    if encryption is None:
+        return None
+    from storage.remote.encryption import open_cipher
+
+    return open_cipher(encryption, key_pairs, name + MANIFEST_SUFFIX)
