@@ -5,3 +5,11 @@ from __future__ import annotations
 
 class RestoreError(Exception):
     """The restore cannot be done as asked, or has failed."""
+
+
+class OriginalMayRunError(RestoreError):
+    """Nothing shows that the cluster of the backup is gone."""
+
+
+class DamagedLogError(RestoreError):
+    """Log recovery does not accept the downloaded segments."""

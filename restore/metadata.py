@@ -26,13 +26,11 @@ from broker.metadata.image import (
 )
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
+from config.restore_keys import GENERATION, READ_ONLY
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
+from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC, is_internal
 from restore.plan import Mode, RestorePlan
-
-GENERATION: Final = "barnabas.backup.generation"
-READ_ONLY: Final = "barnabas.read.only"
-REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
 
 _OF_OLD_PLACEMENT: Final = frozenset(
     {"leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "cordoned.log.dirs"}
@@ -54,15 +52,26 @@ def restored_image(
         )
 
     brokers = {each: _registration(each, plan, directory_of(each)) for each in plan.brokers}
+    image = _with_schemas_topics(image, plan)
     topics = list(_placed_topics(image, plan, directory_of))
     return replace(
         image,
         provenance=MetadataProvenance(plan.metadata_offset - 1, plan.raft_epoch, plan.time_ms, True),
         cluster=ClusterImage(brokers),
         topics=TopicsImage({each.name: each for each in topics}, {each.id: each for each in topics}),
-        configs=_configs(image, plan, {each.name for each in topics}),
+        configs=_configs(image, plan, {each.name: None for each in topics}),
         producer_ids=ProducerIdsImage(plan.next_producer_id),
     )
+
+
+def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
+    """Adds a registry's topic that was created after the point, because it has to hold the highest schema ids."""
+    topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
+    for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
+        partition = PartitionRegistration(replicas=(-1, -2, -3), directories=(), isr=(), leader=NO_LEADER)
+        topics[name] = TopicImage(name, derived_id("topic", plan.generation, name), {0: partition})
+        configs[ConfigResource(ResourceType.TOPIC, name)] = {"cleanup.policy": "compact"}
+    return replace(image, topics=TopicsImage(topics), configs=ConfigsImage(configs))
 
 
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
@@ -132,6 +141,18 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
         if resource.type == ResourceType.TOPIC and resource.name not in topics:
             continue
         resources[resource] = {name: value for name, value in values.items() if name not in dropped}
+    if plan.mode is Mode.READ_ONLY:
+        for resource in (ConfigResource(ResourceType.TOPIC, name) for name in topics if not is_internal(name)):
+            resources[resource] = _without_retention(resources.get(resource, {}))
     added = {Mode.REPLACE: {GENERATION: plan.generation}, Mode.READ_ONLY: {READ_ONLY: "true"}, Mode.FORK: {}}
     resources[CLUSTER_DEFAULT] = {**resources.get(CLUSTER_DEFAULT, {}), **added[plan.mode]}
     return ConfigsImage({resource: values for resource, values in resources.items() if values})
+
+
+def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
+    """A read-only copy keeps the records of its point. These settings also keep Apache Kafka from changing the tiered
+    segments that the copy shares with the original."""
+    kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
+    if values.get("remote.storage.enable", "").strip().lower() == "true":
+        kept["remote.log.copy.disable"] = "true"
+    return {**kept, "retention.ms": "-1", "retention.bytes": "-1"}

@@ -39,12 +39,15 @@ class PreparedCommit(msgspec.Struct, frozen=True):
 
 class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     mode: Mode
+    fork_url: str = ""
     generation: str
     """The id of this restore."""
     cluster_id: str
     point: int
     """The number of the backup point that is restored."""
     point_time_ms: int
+    at_ms: int | None = None
+    """The time by which the operator chose the point."""
     time_ms: int
     brokers: tuple[int, ...]
     leader_epoch: int
@@ -52,6 +55,8 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     next_producer_id: int
     metadata_offset: int
     raft_epoch: int
+    stale: tuple[tuple[Uuid, int], ...] = ()
+    """The partitions that an incomplete point has in an older state."""
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
     """By topic and schema context."""

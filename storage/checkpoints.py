@@ -36,6 +36,8 @@ MIGRATED_META_PROPERTIES: Final = "meta.properties.migrated"
 meta.properties."""
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 LOCK: Final = ".lock"
+RESTORE_IN_PROGRESS: Final = "restore-in-progress"
+"""It is in the metadata directory until `barnabas restore` has finished."""
 
 VERSION: Final = 0
 _CONTROLS: Final = {"t": "\t", "n": "\n", "f": "\f", "r": "\r"}

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from admin.backup_status import STATUS_KEYS
 from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
@@ -59,6 +60,8 @@ CONFIGS: Final = frozenset(
         "min.insync.replicas",
         "metrics.port",
         "metrics.host",
+        "barnabas.backup.interval.ms",
+        *STATUS_KEYS,
     }
 )
 MIN_ISR: Final = "min.insync.replicas"

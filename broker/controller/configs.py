@@ -26,6 +26,7 @@ from broker.controller.view import (
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.metadata.image_records import VersionedRecord
+from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.incremental_alter_configs import (
@@ -127,7 +128,7 @@ def _replaced_records(
     view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
-    new_values = {**config, **{key: None for key in current if key not in config}}
+    new_values = {**config, **{key: None for key in current if key not in config and key not in RESTORE_KEYS}}
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
@@ -218,6 +219,8 @@ def _check_value(view: ControllerView, resource: ConfigResource, key: str, value
         raise ApiError(ErrorCode.INVALID_CONFIG, f"The value of {key} is longer than {MAX_VALUE_LENGTH} characters.")
     if resource.type != ResourceType.BROKER:
         return
+    if key in RESTORE_KEYS and value != view.image.configs.of(resource).get(key):
+        raise ApiError(ErrorCode.INVALID_CONFIG, f"{key} cannot be changed: only `barnabas restore` sets it.")
     # The ELR depends on this value, so it may neither differ between brokers nor be removed.
     if key == MIN_INSYNC_REPLICAS and features.is_elr_enabled:
         if resource.name:

@@ -29,7 +29,7 @@ SUBSYSTEMS: Final = {
     "coordinator": ("broker.coordinator",),
     "kafka.authorizer.logger": ("kafka.authorizer.logger",),
     "metadata": ("broker.metadata",),
-    "node": ("broker", "client", "fsck", "zookeeper"),
+    "node": ("broker", "client", "fsck", "restore", "zookeeper"),
     "protocol": ("protocol",),
     "raft": ("raft",),
     "replication": ("broker.replication",),

@@ -75,7 +75,7 @@ def format_directories(
     Raises FormatError or OSError."""
     if not options.cluster_id:
         raise FormatError("The cluster id is missing.")
-    voters = _initial_voters(config, options, random)
+    voters = initial_voters(config, options, random)
     levels = _feature_levels(config, options)
     directories = sorted({*config.log_dirs, config.metadata_log_dir})
     unformatted = _unformatted_directories(directories, config.node_id, options, files)
@@ -160,7 +160,7 @@ def _unformatted_directories(
     return [directory for directory in directories if directory not in formatted]
 
 
-def _initial_voters(config: NodeConfig, options: FormatOptions, random: Random) -> VoterSet | None:
+def initial_voters(config: NodeConfig, options: FormatOptions, random: Random) -> VoterSet | None:
     """Returns the voters with which the metadata directory is to begin; None if they are static, or not known yet."""
     flags = (options.standalone, options.initial_controllers is not None, options.no_initial_controllers)
     if sum(flags) > 1:

@@ -48,7 +48,7 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
     """Resolves the settings of a topic that sets `overrides`, and leaves all else as the node's configuration has
     it."""
     values = layers.topic_values(overrides)
-    rules = _rules(values, layers.effective.barnabas_decompressed_batch_max_bytes)
+    rules = _rules(values, layers.effective)
     on_loop = min(rules.max_decompressed_bytes, DECOMPRESSED_ON_LOOP_BYTES_MAX)
     log_config = _log_config(values, layers.effective)
     return TopicSettings(
@@ -60,7 +60,7 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
     )
 
 
-def _rules(values: Mapping[str, ConfigValue], max_decompressed_bytes: int) -> ValidationRules:
+def _rules(values: Mapping[str, ConfigValue], node: NodeConfig) -> ValidationRules:
     codec = _CODECS.get(str(values["compression.type"]))
     level_key = None if codec is None else _LEVEL_KEYS.get(codec)
     is_log_append_time = values["message.timestamp.type"] == "LogAppendTime"
@@ -72,8 +72,9 @@ def _rules(values: Mapping[str, ConfigValue], max_decompressed_bytes: int) -> Va
         timestamp_type=LOG_APPEND_TIME if is_log_append_time else CREATE_TIME,
         timestamp_before_max_ms=as_int(values["message.timestamp.before.max.ms"]),
         timestamp_after_max_ms=as_int(values["message.timestamp.after.max.ms"]),
-        max_decompressed_bytes=max_decompressed_bytes,
+        max_decompressed_bytes=node.barnabas_decompressed_batch_max_bytes,
         max_record_bytes=as_int(values["max.decompressed.message.bytes"]),
+        is_read_only=node.barnabas_read_only,
     )
 
 

@@ -21,6 +21,7 @@ COMMANDS: Final = {
     "user": "list, create and delete users with passwords",
     "acl": "list, add and remove ACLs",
     "quota": "list, set and remove quotas of clients",
+    "backup": "show, list and verify a backup",
     "doctor": "find problems, and show their remedies",
     "explain": "explain the state of a group, a partition or a transaction",
     "console": "show the cluster in a browser",

@@ -27,3 +27,19 @@ def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]
     with bar, cleanup_on_interrupt(bar.stop):
         task = bar.add_task(what, total=total)
         yield lambda done: bar.update(task, completed=done)
+
+
+@contextmanager
+def byte_progress(what: str, total: int) -> Iterator[Callable[[int], None]]:
+    """Shows bytes, their rate and the remaining time. Yields a function that takes the bytes since its last call."""
+    if not is_watched():
+        yield lambda size: None
+        return
+    from rich.console import Console
+    from rich.progress import BarColumn, DownloadColumn, Progress, TimeRemainingColumn, TransferSpeedColumn
+
+    columns = ("{task.description}", BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())
+    bar = Progress(*columns, console=Console(stderr=True), transient=True)
+    with bar, cleanup_on_interrupt(bar.stop):
+        task = bar.add_task(what, total=total)
+        yield lambda size: bar.advance(task, size)

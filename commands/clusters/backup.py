@@ -1,0 +1,202 @@
+"""`barnabas backup`: shows the state of a backup, lists its points, and verifies it. It never writes to the store."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+from admin.backup_status import OK as STATE_OK
+from admin.backup_status import backup_status
+from admin.quantities import count_text, duration_text, size_text
+from admin.times import time_text
+from client.errors import ClientError
+from client.escaping import escape_lines
+from client.exits import FAILED, OK
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
+from commands.node.restore import add_point_options, parse_time
+from commands.terminal.rows import Column, Row, show, show_details
+
+if TYPE_CHECKING:
+    from storage.backup.chain import Chain
+    from storage.backup.points import PointHeader
+    from storage.remote.object_store import ObjectStore
+
+LISTED_BY_DEFAULT: Final = 20
+_URL: Final = "the barnabas.backup.url of a cluster"
+
+_OF_CLUSTER: Final = (
+    Column("state"),
+    Column("reason"),
+    Column("point"),
+    Column("time"),
+    Column("age_s", "age", text=duration_text),
+)
+_OF_STORE: Final = (
+    Column("cluster_id"),
+    Column("point"),
+    Column("time"),
+    Column("age_s", "age", text=duration_text),
+    Column("complete"),
+    Column("clean_stop"),
+    Column("oldest_point"),
+    Column("oldest_time"),
+    Column("brokers"),
+    Column("topics", text=count_text),
+    Column("partitions", text=count_text),
+    Column("restore_bytes", "size to restore", text=size_text),
+)
+_OF_POINT: Final = (
+    Column("point", is_number=True),
+    Column("time"),
+    Column("complete"),
+    Column("clean_stop"),
+    Column("restore_of"),
+    Column("generation"),
+)
+_OF_VERIFICATION: Final = (
+    Column("intact"),
+    Column("points", text=count_text),
+    Column("objects", text=count_text),
+    Column("bytes_read", "read", text=size_text),
+)
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+    status = add_action(actions, "status", _status, "show the state and age of a backup; exit with 1 if it is not good")
+    status.add_argument("url", nargs="?", metavar="URL", help=f"{_URL}; without it, the running cluster is asked")
+    listing = add_action(actions, "list", _list, "list the points that can be restored, the newest last")
+    listing.add_argument("url", metavar="URL", help=_URL)
+    listing.add_argument("--until", type=parse_time, metavar="TIME", help="end at this time, or age such as 15m")
+    count = listing.add_mutually_exclusive_group()
+    count.add_argument("-n", type=int, default=LISTED_BY_DEFAULT, help=f"how many; default: {LISTED_BY_DEFAULT}")
+    count.add_argument("--all", action="store_true", help="list all points")
+    verify = add_action(
+        actions, "verify", _verify, "check all points and read the records of one; exit with 1 on damage"
+    )
+    verify.add_argument("url", metavar="URL", help=_URL)
+    add_point_options(verify).add_argument("--all", action="store_true", help="read the records of all points")
+
+
+@contextmanager
+def _opened(options: argparse.Namespace) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
+    """Yields the backup with its newest point, and turns its errors into those of commands."""
+    from restore.errors import RestoreError
+    from restore.store_access import open_retrying_store
+    from storage.backup.chain import Chain
+    from storage.backup.encoding import BackupFormatError
+    from storage.remote.errors import InvalidLocationError, StoreError
+    from storage.remote.location import parse_url
+
+    try:
+        location = parse_url(options.url)
+    except InvalidLocationError as error:
+        usage_error(options, f"URL: {error}")
+    try:
+        store = open_retrying_store(location)
+        chain = Chain(store)
+        latest = chain.latest()
+        if latest is None:
+            raise RestoreError("there is no backup point at this URL")
+        yield store, chain, latest
+    except (RestoreError, BackupFormatError, StoreError) as error:
+        raise ClientError(f"{location}: {error}") from None
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def _status(options: argparse.Namespace) -> int:
+    if options.url is None:
+        return _status_of_cluster(options)
+    from restore.source import BackupPoint
+
+    with _opened(options) as (store, chain, latest):
+        point = BackupPoint(store, latest.number)
+        oldest = chain.point(latest.oldest).header
+    partitions = [partition for _, partition in point.partitions()]
+    row = {
+        **_row_of(latest),
+        "cluster_id": latest.cluster_id,
+        "age_s": max(_now_ms() - latest.time_ms, 0) / 1000,
+        "oldest_point": oldest.number,
+        "oldest_time": time_text(oldest.time_ms),
+        "brokers": sorted(point.image.cluster.brokers),
+        "topics": len(point.image.topics.by_id),
+        "partitions": len(partitions),
+        "restore_bytes": sum(each.size for partition in partitions for each in partition.ranges),
+    }
+    show_details([row], _OF_STORE, {}, output_format(options))
+    return OK if latest.is_complete else FAILED
+
+
+def _status_of_cluster(options: argparse.Namespace) -> int:
+    from client.configs import BROKER, Resource, describe_configs
+
+    with client_of(options) as client:
+        described = describe_configs(client, [Resource(BROKER, str(each)) for each in client.view().nodes])
+    status = backup_status({each.name: each.value or "" for each in entries} for entries in described.values())
+    if status is None:
+        raise ClientError("This cluster makes no backup: set barnabas.backup.url on its brokers")
+    row = {
+        "state": status.state,
+        "reason": status.reason or None,
+        "point": status.point,
+        "time": time_text(status.point_ms),
+        "age_s": status.age_s(_now_ms()),
+    }
+    show_details([row], _OF_CLUSTER, {}, output_format(options))
+    return OK if status.state == STATE_OK else FAILED
+
+
+def _row_of(header: PointHeader) -> Row:
+    from restore.plan import decode_plan
+
+    return {
+        "point": header.number,
+        "time": time_text(header.time_ms),
+        "complete": header.is_complete,
+        "clean_stop": header.is_clean_stop,
+        "restore_of": decode_plan(header.restore).point if header.restore else None,
+        "generation": header.generation,
+    }
+
+
+def _list(options: argparse.Namespace) -> int:
+    from restore.store_access import concurrent_map
+
+    if options.n < 1:
+        usage_error(options, "-n must be at least 1")
+    with _opened(options) as (_, chain, latest):
+        last = latest.number if options.until is None else chain.number_at(latest, options.until) or 0
+        numbers = range(latest.oldest if options.all else max(latest.oldest, last - options.n + 1), last + 1)
+        headers = concurrent_map(lambda number: chain.point(number).header, numbers)
+        show(map(_row_of, headers), _OF_POINT, output_format(options))
+    return OK
+
+
+def _verify(options: argparse.Namespace) -> int:
+    from commands.terminal.progress import byte_progress
+    from restore.planning import find_point
+    from restore.store_access import concurrent_map
+    from restore.verification import verify
+
+    with _opened(options) as (store, chain, latest):
+        number = None if options.all else find_point(chain, latest, options.point, options.at)
+        result = verify(store, latest, number, map_function=concurrent_map, show_progress=byte_progress)
+    row = {
+        "intact": not result.problems,
+        "points": result.points_count,
+        "objects": result.objects_count,
+        "bytes_read": result.bytes_read,
+        "problems": result.problems,
+    }
+    show_details([row], _OF_VERIFICATION, {}, output_format(options))
+    sys.stdout.flush()
+    sys.stderr.writelines(f"barnabas: {escape_lines(problem)}\n" for problem in result.problems)
+    return FAILED if result.problems else OK

@@ -1,0 +1,191 @@
+"""`barnabas restore`: writes a node's directories from a backup."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from client.exits import FAILED, OK, unusable
+from commands.node import Commands
+from commands.node.serve import data_directory
+
+if TYPE_CHECKING:
+    from config.node_config import NodeConfig
+    from restore.plan import RestorePlan
+    from storage.remote.location import StoreLocation
+
+_HELP = """\
+Restores a node from the backup at URL into empty directories. The result is the cluster as it was at one instant, in
+Kafka's own format. The node's settings come from FILE, the environment, --data and --override, as for `barnabas serve`.
+If the command is interrupted, run it again: it continues.
+
+For a cluster, run it once for each node with that node's FILE, on any machine. The first run chooses the point and the
+brokers, and the others join it.
+
+The restored cluster replaces the original, and takes over its backup. Unless the backup ends with a clean stop, the
+original may still run, so that needs --force. A copy (--fork or --read-only) has its own cluster id, and never writes
+to the original's backup.
+"""
+
+
+def add(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "restore",
+        help="restore a node from a backup",
+        description=_HELP,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("url", metavar="URL", help="the barnabas.backup.url of the original")
+    parser.add_argument("-c", "--config", type=Path, metavar="FILE", help="the node's server.properties")
+    parser.add_argument("--data", type=data_directory, metavar="DIR", help="where to restore; the same as log.dirs=DIR")
+    parser.add_argument("--override", action="append", default=[], metavar="KEY=VALUE", help="set a key (repeatable)")
+    parser.add_argument("--processes", type=int, metavar="N", help="restore for `serve --processes N`")
+    add_point_options(parser)
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--force", action="store_true", help="take over the backup although it has no clean stop")
+    mode.add_argument("--fork", metavar="URL", help="make an independent copy, whose own backup goes to this URL")
+    mode.add_argument("--read-only", action="store_true", help="make a copy that refuses records")
+    parser.add_argument(
+        "--brokers",
+        type=_node_ids,
+        metavar="ID,...",
+        help="the brokers of the restored cluster; default: this node if it is its own quorum, else the original's",
+    )
+    parser.add_argument(
+        "-I",
+        "--initial-controllers",
+        metavar="ID@HOST:PORT:DIRECTORY,...",
+        help="the voters of a dynamic quorum, as for `barnabas format`",
+    )
+    parser.add_argument(
+        "--schemas-topic",
+        action="append",
+        default=[],
+        metavar="TOPIC",
+        help="the topic of a schema registry, if it is not _schemas (repeatable)",
+    )
+    parser.set_defaults(run=run)
+
+
+def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument(
+        "--at",
+        type=parse_time,
+        metavar="TIME",
+        help="the last point at or before a time such as 2025-06-01T12:00Z, or an age such as 15m; default: the newest",
+    )
+    group.add_argument("--point", type=int, metavar="N", help="a point by its number in `barnabas backup list`")
+    return group
+
+
+def parse_time(text: str) -> int:
+    from admin.quantities import parse_timestamp
+
+    return parse_timestamp(text)
+
+
+def _node_ids(text: str) -> list[int]:
+    words = [word.strip() for word in text.split(",")]
+    if not all(word.isascii() and word.isdecimal() and int(word) < 2**31 for word in words):
+        raise argparse.ArgumentTypeError("must be node ids with commas between them, such as 1,2,3")
+    return [int(word) for word in words]
+
+
+def run(options: argparse.Namespace) -> int:
+    from admin.quantities import pluralize, size_text
+    from admin.times import time_text
+    from broker.environment.environment import SystemClock, SystemRandom
+    from client.escaping import escape_lines
+    from commands.terminal.progress import byte_progress
+    from config.definition import ConfigError
+    from restore.errors import RestoreError
+    from restore.plan import Mode
+    from restore.planning import RestoreOptions
+    from restore.restoring import restore
+    from restore.store_access import concurrent_map, open_retrying_store
+    from storage.files import DiskFiles
+    from storage.remote.errors import InvalidLocationError, StoreError
+    from storage.remote.location import parse_url
+
+    try:
+        location, fork = parse_url(options.url), None if options.fork is None else parse_url(options.fork)
+        if fork is not None and _overlap(location, fork):
+            raise InvalidLocationError(f"the fork needs a place of its own, outside of {location}")
+    except InvalidLocationError as error:
+        return unusable("the URL cannot be used", error)
+    try:
+        configs = _load_configs(options)
+    except ConfigError as error:
+        return unusable("the configuration cannot be used", error)
+    restore_options = RestoreOptions(
+        mode=Mode.FORK if fork is not None else Mode.READ_ONLY if options.read_only else Mode.REPLACE,
+        at_ms=options.at,
+        point=options.point,
+        brokers=options.brokers,
+        force=options.force,
+        fork_url="" if fork is None else str(fork),
+        initial_controllers=options.initial_controllers,
+        schemas_topics=options.schemas_topic,
+    )
+    try:
+        result = restore(
+            open_retrying_store(location),
+            [(config, DiskFiles()) for config in configs],
+            restore_options,
+            SystemRandom(),
+            SystemClock().wall_ms(),
+            fork_store=None if fork is None else open_retrying_store(fork),
+            open_tiered_store=open_retrying_store,
+            map_function=concurrent_map,
+            show_progress=byte_progress,
+        )
+    except (RestoreError, StoreError) as error:
+        sys.stderr.write(f"barnabas: cannot restore from {location}: {escape_lines(str(error))}\n")
+        return FAILED
+    plan, size = result.plan, f"{pluralize(result.partitions_count, 'partition')} with {size_text(result.size)}"
+    print(f"Restored point {plan.point} of {time_text(plan.point_time_ms)}: {size}, in cluster {plan.cluster_id}.")
+    sys.stdout.writelines(f"{escape_lines(line)}\n" for line in _next_steps(options, configs, plan))
+    return OK
+
+
+def _overlap(one: StoreLocation, other: StoreLocation) -> bool:
+    paths = [f"{os.path.realpath(each.bucket)}/" if each.scheme == "file" else f"{each}/" for each in (one, other)]
+    return one.endpoint == other.endpoint and (paths[0].startswith(paths[1]) or paths[1].startswith(paths[0]))
+
+
+def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
+    from config.properties import load_node_config
+
+    def load(derived: Sequence[str]) -> NodeConfig:
+        return load_node_config(
+            options.config, os.environ, options.override, data_dir=options.data, derived=derived, is_for_serving=False
+        ).config
+
+    if options.processes is None:
+        return [load(())]
+    from broker.process.processes import process_configs
+
+    return [config for config, _ in process_configs(load, options.processes)]
+
+
+def _next_steps(options: argparse.Namespace, configs: Sequence[NodeConfig], plan: RestorePlan) -> list[str]:
+    lines = []
+    if plan.stale:
+        lines.append(f"The point is incomplete: {len(plan.stale)} partitions are older than the others.")
+    others = [each for each in plan.brokers if each not in {config.node_id for config in configs}]
+    if others:
+        lines.append(f"The cluster also needs a restore of each other node: brokers {','.join(map(str, others))}.")
+    words = ["barnabas", "serve", *([str(options.config)] if options.config else [])]
+    words += [] if options.data is None else ["--data", str(options.data)]
+    words += [] if options.processes is None else ["--processes", str(options.processes)]
+    url = "" if options.read_only else options.fork or options.url
+    if configs[0].original.get("barnabas.backup.url", "") != url:
+        words += ["--override", f"barnabas.backup.url={url}"]
+    # Overrides are not repeated, because they may be secrets.
+    return [*lines, f"Start it with{' your --override options and' * bool(options.override)}: {shlex.join(words)}"]

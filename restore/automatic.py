@@ -1,0 +1,68 @@
+"""The restore that `barnabas serve` makes by itself: a single node with empty directories, after a clean stop."""
+
+from __future__ import annotations
+
+import logging
+
+from admin.times import time_text
+from broker.environment.environment import Random
+from config.node_config import NodeConfig
+from restore.directories import NodeDirectories
+from restore.errors import RestoreError
+from restore.plan import Mode
+from restore.planning import RestoreOptions
+from restore.restoring import restore
+from restore.source import MapFunction, read_image
+from restore.tiered import OpenStore
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError
+from storage.files import Files
+from storage.remote.errors import StoreError
+from storage.remote.object_store import ObjectStore
+from storage.remote.opening import open_store
+
+logger = logging.getLogger(__name__)
+
+
+def restore_before_start(
+    store: ObjectStore,
+    config: NodeConfig,
+    files: Files,
+    random: Random,
+    now_ms: int,
+    *,
+    open_tiered_store: OpenStore = open_store,
+    map_function: MapFunction = map,
+) -> bool:
+    """Restores a node that is its own quorum and has no data. Returns False if there is no backup, so that it begins a
+    new cluster. Raises RestoreError if it must do neither."""
+    chain = Chain(store)
+    try:
+        latest = chain.latest()
+        if latest is None:
+            return False
+        brokers = sorted(read_image(chain, latest).cluster.brokers)
+        interrupted = NodeDirectories(config, files).read_progress()
+    except (StoreError, BackupFormatError, OSError) as error:
+        raise RestoreError(str(error)) from error
+    if interrupted is not None:
+        if interrupted.plan.mode is not Mode.REPLACE or interrupted.plan.brokers != (config.node_id,):
+            return False  # The start fails, and asks for the interrupted command.
+    elif len(brokers) > 1 or not config.is_broker:
+        raise RestoreError(
+            f"it is of a cluster with the brokers {','.join(map(str, brokers))}, and only a single node restores "
+            "itself. Run `barnabas restore` for each node"
+        )
+    logger.info("the directories are empty, so the backup of %s is restored", time_text(latest.time_ms))
+    options = RestoreOptions(brokers=[config.node_id])
+    result = restore(
+        store,
+        [(config, files)],
+        options,
+        random,
+        now_ms,
+        open_tiered_store=open_tiered_store,
+        map_function=map_function,
+    )
+    logger.info("restored %d partitions with %d bytes", result.partitions_count, result.size)
+    return True

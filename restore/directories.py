@@ -1,0 +1,146 @@
+"""Writes the files of a node's directories that belong to no partition.
+
+    restore-in-progress        the plan, and how far the download is; a node does not start while it exists
+    the partitions' folders
+    the offset checkpoints and .kafka_cleanshutdown
+    __cluster_metadata-0/      on a controller: a snapshot of the restored metadata, and the quorum state
+    meta.properties
+
+They are made in this order, and restore-in-progress is removed last. So a restore can be interrupted anywhere, and run
+again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import ExitStack
+from typing import Final
+
+import msgspec
+
+from broker.environment.errors import StartupError
+from broker.metadata.image import MetadataImage
+from broker.metadata.image_records import image_records
+from broker.metadata.snapshot_files import SnapshotFileWriter
+from broker.node.formatting import METADATA_DIRECTORY
+from broker.process.format_command import check_new
+from broker.process.process_folders import problem_without_processes
+from config.node_config import NodeConfig
+from protocol.ids import TopicPartition
+from raft.quorum_state import FILE_NAME as QUORUM_STATE
+from raft.quorum_state import ElectionState, QuorumStateFile
+from raft.snapshots import MembershipAt, SnapshotWriter
+from raft.voters import VoterSet
+from restore.errors import RestoreError
+from restore.logs import BuiltLog
+from restore.plan import RestorePlan
+from storage import checkpoints
+from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_IN_PROGRESS, MetaProperties
+from storage.files import Files, make_dirs_durably
+from storage.identity import read_meta_properties, write_meta_properties
+
+_ANOTHER_DIRECTORY: Final = "A restore needs empty directories: remove this one, or choose another with --data DIR"
+
+
+class Progress(msgspec.Struct, frozen=True):
+    plan: RestorePlan
+    attempt: str
+    """A random id, which tells these directories from others that the same node is restored into."""
+    layout: str
+    """A digest of where each byte goes, which depends on the node's settings."""
+    reads_done: int = 0
+    """The number of reads, in the order of the download, whose bytes are synced."""
+    log_sizes: list[int] | None = None
+    """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
+
+
+class NodeDirectories:
+    def __init__(self, config: NodeConfig, files: Files) -> None:
+        self.config = config
+        self.files = files
+        self.paths = list(dict.fromkeys([*config.log_dirs, config.metadata_log_dir]))
+        self._progress_path = f"{config.metadata_log_dir}/{RESTORE_IN_PROGRESS}"
+
+    def read_progress(self) -> Progress | None:
+        """Returns the state of an interrupted restore; None for empty directories. Raises RestoreError otherwise."""
+        files = self.files
+        if files.exists(self._progress_path):
+            try:
+                return msgspec.json.decode(files.read_bytes(self._progress_path), type=Progress)
+            except msgspec.DecodeError as error:
+                raise RestoreError(f"{self._progress_path} cannot be read: {error}. {_ANOTHER_DIRECTORY}") from None
+        for path in self.paths:
+            if files.exists(f"{path}/{META_PROPERTIES}"):
+                raise RestoreError(f"{path} has the data of a node. {_ANOTHER_DIRECTORY}")
+        if problem_without_processes(self.config, files) is not None:
+            raise RestoreError(f"{self.paths[0]} has the data of nodes that ran with --processes. {_ANOTHER_DIRECTORY}")
+        try:
+            check_new(files, self.paths, ())
+        except StartupError as error:
+            raise RestoreError(str(error).partition(", or format it")[0]) from None
+        return None
+
+    def lock(self, locks: ExitStack) -> None:
+        for path in self.paths:
+            make_dirs_durably(self.files, path)
+            try:
+                locks.callback(self.files.lock(f"{path}/{LOCK}").release)
+            except BlockingIOError as error:
+                raise RestoreError(f"{path} is in use: {error}") from None
+
+    def check_space(self, path: str, size: int) -> None:
+        _, free = self.files.disk_usage(path)
+        if size > free:
+            raise RestoreError(f"{path} needs {size:,} bytes, but its disk has only {free:,} free")
+
+    def is_finished(self, plan: RestorePlan) -> bool:
+        found = read_meta_properties(self.files, self.paths[0])
+        is_of_plan = found is not None and found.directory_id == plan.directory_id(self.config.node_id, 0)
+        return is_of_plan and not self.files.exists(self._progress_path)
+
+    def write_progress(self, progress: Progress) -> None:
+        self.files.write_atomically(self._progress_path, msgspec.json.encode(progress))
+
+    def write_checkpoints(self, path: str, logs: Mapping[TopicPartition, BuiltLog], plan: RestorePlan) -> None:
+        """Marks a log directory as cleanly shut down, with all its records committed."""
+        ends = checkpoints.encode_offsets({name: log.log_end_offset for name, log in logs.items()})
+        starts = checkpoints.encode_offsets({name: log.log_start_offset for name, log in logs.items()})
+        for name, content in (
+            (checkpoints.LOG_START_OFFSET_CHECKPOINT, starts),
+            (checkpoints.RECOVERY_POINT_CHECKPOINT, ends),
+            (checkpoints.REPLICATION_OFFSET_CHECKPOINT, ends),
+            (checkpoints.CLEAN_SHUTDOWN, checkpoints.encode_clean_shutdown(plan.broker_epoch)),
+        ):
+            self.files.write_atomically(f"{path}/{name}", content)
+
+    def write_metadata(self, image: MetadataImage, plan: RestorePlan, voters: VoterSet | None) -> None:
+        """`voters` is None for a static quorum."""
+        files, path = self.files, f"{self.config.metadata_log_dir}/{METADATA_DIRECTORY}"
+        files.remove_tree(path)
+        make_dirs_durably(files, path)
+        membership = MembershipAt(0 if voters is None else 1, voters)
+        raw = SnapshotFileWriter(files, path, plan.snapshot_id)
+        try:
+            writer = SnapshotWriter(raw, plan.time_ms, plan.time_ms, membership)
+            writer.append(image_records(image))
+            writer.finish()
+            raw.freeze()
+        finally:
+            raw.close()
+        state = ElectionState(
+            plan.raft_epoch, voter_ids=tuple(each.id for each in self.config.controller_quorum_voters)
+        )
+        QuorumStateFile(files, f"{path}/{QUORUM_STATE}").write(state, membership.kraft_version)
+
+    def write_identity(self, plan: RestorePlan, voters: VoterSet | None) -> None:
+        node_id = self.config.node_id
+        voter = None if voters is None else voters.get(node_id)
+        for number, path in enumerate(self.paths):
+            directory_id = plan.directory_id(node_id, number)
+            if path == self.config.metadata_log_dir and voter is not None:
+                directory_id = voter.key.directory_id or directory_id
+            write_meta_properties(self.files, path, MetaProperties(plan.cluster_id, node_id, directory_id))
+
+    def remove_progress(self) -> None:
+        self.files.remove(self._progress_path)
+        self.files.sync_dir(self.config.metadata_log_dir)

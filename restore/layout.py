@@ -1,0 +1,106 @@
+"""Decides where each byte of a backup goes, and in which reads it is fetched. Pure.
+
+A data object holds ranges of many partitions, in no useful order. Their sizes are known, so each gets its place in a
+segment file beforehand. The objects are then read one after another, with few requests, and each byte is written once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from protocol.ids import TopicIdPartition
+from protocol.records.batch import iter_batches
+from protocol.wire import Buffer
+from storage.backup.points import PartitionBackup, Range
+from storage.offset_index import RELATIVE_OFFSET_MAX
+
+T = TypeVar("T")
+
+READ_BYTES_MAX: Final = 8 << 20
+SKIPPED_BYTES_MAX: Final = 256 << 10
+"""Reading this many unneeded bytes between two ranges is cheaper than another request."""
+_SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
+"""Indexes hold offsets relative to the base offset, which may lie before the first range."""
+
+
+class SegmentLayout(NamedTuple):
+    base_offset: int
+    """The first batch begins before it if the log starts within that batch."""
+    ranges: Sequence[Range]
+    is_trimmed: bool = False
+    """Whether the batches before `base_offset` are left out. Such a segment has one range."""
+
+
+class LogLayout(NamedTuple):
+    name: TopicIdPartition
+    log_start_offset: int
+    end_offset: int
+    segments: Sequence[SegmentLayout]
+
+    @property
+    def size(self) -> int:
+        return sum(each.size for segment in self.segments for each in segment.ranges)
+
+
+class Read(NamedTuple, Generic[T]):
+    """One request, and the ranges in it with their destinations."""
+
+    key: str
+    position: int
+    size: int
+    ranges: Sequence[tuple[Range, T]]
+
+
+def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int, tiered_end: int = 0) -> LogLayout:
+    """If `tiered_end` is set, the segments begin exactly there."""
+    start_offset = max(backup.log_start_offset, tiered_end)
+    segments: list[SegmentLayout] = []
+    ranges: list[Range] = []
+    size = 0
+    for each in backup.ranges:
+        if each.end_offset <= start_offset:
+            continue
+        if tiered_end and not segments and each.start_offset != tiered_end:
+            segments.append(SegmentLayout(tiered_end, [each], is_trimmed=True))
+            continue
+        if not ranges or size + each.size > segment_bytes or each.end_offset - ranges[0].start_offset > _SPAN_MAX:
+            ranges, size = [], 0
+            # A log starts at its first segment, also where compaction has left no batch there.
+            segments.append(
+                SegmentLayout(each.start_offset if segments else min(each.start_offset, start_offset), ranges)
+            )
+        ranges.append(each)
+        size += each.size
+    return LogLayout(name, backup.log_start_offset, backup.end_offset, segments)
+
+
+def plan_reads(ranges: Iterable[tuple[Range, T]]) -> Iterator[Read[T]]:
+    """Joins ranges that are close together in an object."""
+    joined: list[tuple[Range, T]] = []
+    for item in sorted(ranges, key=lambda item: (item[0].key, item[0].position)):
+        if joined and not _fits(joined[0][0], joined[-1][0], item[0]):
+            yield _read_of(joined)
+            joined = []
+        joined.append(item)
+    if joined:
+        yield _read_of(joined)
+
+
+def _fits(first: Range, last: Range, following: Range) -> bool:
+    return (
+        following.key == first.key
+        and following.position - (last.position + last.size) <= SKIPPED_BYTES_MAX
+        and following.position + following.size - first.position <= READ_BYTES_MAX
+    )
+
+
+def _read_of(ranges: Sequence[tuple[Range, T]]) -> Read[T]:
+    first, end = ranges[0][0], max(each.position + each.size for each, _ in ranges)
+    return Read(first.key, first.position, end - first.position, ranges)
+
+
+def batches_from(data: Buffer, offset: int) -> memoryview:
+    """Returns the batches from the one with this offset on."""
+    position = next((batch.position for batch in iter_batches(data) if batch.last_offset >= offset), len(data))
+    return memoryview(data)[position:]

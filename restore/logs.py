@@ -1,0 +1,160 @@
+"""Turns the downloaded segments of a partition into a complete log.
+
+The backup has only batches. Log recovery checks them, and builds the indexes, leader epochs and producer state. The
+restore's own records follow in a segment of their own, in the new leader epoch. All of this can be repeated, because it
+begins by removing everything but the downloaded segments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
+from protocol.ids import TopicIdPartition
+from protocol.records.batch import RecordBatch
+from protocol.records.builder import RecordsBuilder, build_end_transaction_marker
+from protocol.records.control import EndTransactionMarker
+from restore.errors import DamagedLogError
+from restore.groups import lowered_offsets, lowered_share_states, membership_records
+from restore.layout import LogLayout
+from restore.plan import RestorePlan
+from restore.transactions import latest_values, missing_markers
+from storage.checkpoints import encode_partition_metadata
+from storage.files import Files
+from storage.log import Log
+from storage.log_config import UNLIMITED, LogConfig
+from storage.log_setup import topic_id_path
+from storage.segment import LOG
+from storage.segment import file_name as segment_file_name
+
+_RECORDS_PER_BATCH: Final = 100
+_DOWNLOAD: Final = ".download"
+
+
+class BuiltLog(NamedTuple):
+    log_start_offset: int
+    log_end_offset: int
+
+
+def build_log(
+    files: Files,
+    directory: str,
+    layout: LogLayout,
+    size: int,
+    config: LogConfig,
+    plan: RestorePlan,
+    stale_ends: Mapping[TopicIdPartition, int],
+    seed_files: Mapping[str, bytes],
+) -> BuiltLog:
+    """Completes and syncs the log. Raises DamagedLogError unless recovery keeps all `size` downloaded bytes.
+
+    `stale_ends` are the ends of the logs that an incomplete point has in an older state. `seed_files` have the leader
+    epochs and producers of the part in remote storage.
+    """
+    _keep_only_downloads(files, directory, layout.end_offset)
+    for name, content in {**seed_files, segment_file_name(layout.end_offset, LOG): b""}.items():
+        files.write_bytes(f"{directory}/{name}", content, sync=bool(content))
+    files.write_bytes(topic_id_path(directory), encode_partition_metadata(layout.name.topic_id), sync=True)
+    log = Log.open(
+        files,
+        directory,
+        layout.name.topic_partition,
+        replace(config, segment_bytes=UNLIMITED),
+        now_ms=plan.time_ms,
+        log_start_offset=layout.log_start_offset,
+        topic_id=layout.name.topic_id,
+    )
+    try:
+        if log.log_end_offset != layout.end_offset or log.size_bytes != size:
+            raise DamagedLogError(
+                f"{layout.name.topic_partition} has a damaged batch, or has lost one. If the command fails again, "
+                "`barnabas backup verify` tells whether the backup or this disk is the cause"
+            )
+        _end_transactions(log, plan)
+        _append_records(log, plan, _closing_records(log, plan, stale_ends))
+        log.close(plan.time_ms)
+    finally:
+        log.close_files()
+    files.sync_dir(directory)
+    return BuiltLog(log.log_start_offset, log.log_end_offset)
+
+
+def download_name(base_offset: int) -> str:
+    return segment_file_name(base_offset, _DOWNLOAD)
+
+
+def downloaded_size(files: Files, directory: str) -> int:
+    return sum(files.file_size(f"{directory}/{name}") for name in files.list_dir(directory) if name.endswith(_DOWNLOAD))
+
+
+def _keep_only_downloads(files: Files, directory: str, end_offset: int) -> None:
+    """Gives the downloaded segments their names, and removes the files of an earlier attempt to build the log."""
+    for name in files.list_dir(directory):
+        path, (stem, dot, suffix) = f"{directory}/{name}", name.partition(".")
+        if dot + suffix == _DOWNLOAD:
+            file = files.open(path)
+            try:
+                first = file.pread(8, 0)
+            finally:
+                file.close()
+            base_offset = min(int(stem), int.from_bytes(first, "big")) if first else int(stem)
+            files.rename(path, f"{directory}/{segment_file_name(base_offset, LOG)}")
+        elif dot + suffix != LOG or int(stem) >= end_offset:
+            files.remove(path)
+
+
+def _end_transactions(log: Log, plan: RestorePlan) -> None:
+    for marker in missing_markers(log.topic_partition, log.producer_state.producers.values(), plan.commits):
+        # A coordinator's epoch is the leader epoch of its partition.
+        batch = build_end_transaction_marker(
+            EndTransactionMarker(marker.is_commit, plan.leader_epoch),
+            timestamp=plan.point_time_ms,
+            producer_id=marker.producer_id,
+            producer_epoch=marker.producer_epoch,
+            base_offset=log.log_end_offset,
+            partition_leader_epoch=plan.leader_epoch,
+        )
+        log.append_as_follower(batch, leader_epoch=plan.leader_epoch, now_ms=plan.time_ms)
+
+
+def _closing_records(
+    log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]
+) -> list[tuple[bytes, bytes | None]]:
+    """Returns the keys and values that keep surviving clients from doing harm, if the log is of an internal topic."""
+    topic = log.topic_partition.topic
+    if topic == TRANSACTION_STATE_TOPIC:
+        return [(key, None) for key in latest_values(each for batch in _batches(log) for each in batch.records())]
+    if topic in plan.highest_schema_ids and log.topic_partition.partition == 0:
+        from restore.schema_ids import highest_ids_record  # The registry is slow to import.
+
+        return [highest_ids_record(plan.highest_schema_ids[topic])]
+    records: list[CoordinatorRecord] = []
+    if topic == GROUP_METADATA_TOPIC:
+        records += membership_records(_batches(log), plan.time_ms)
+        if stale_ends:
+            records += lowered_offsets(_batches(log), {name.topic_partition: end for name, end in stale_ends.items()})
+    elif topic == SHARE_STATE_TOPIC and stale_ends:
+        ends = {(name.topic_id, name.partition): end for name, end in stale_ends.items()}
+        records += lowered_share_states(_batches(log), ends)
+    return [
+        (encode_key(key), None if value is None else encode_value(value, version)) for key, value, version in records
+    ]
+
+
+def _batches(log: Log) -> Iterator[RecordBatch]:
+    for segment in log.segments:
+        yield from segment.batches(0)
+
+
+def _append_records(log: Log, plan: RestorePlan, records: Iterable[tuple[bytes, bytes | None]]) -> None:
+    remaining = iter(records)
+    while some := list(islice(remaining, _RECORDS_PER_BATCH)):
+        builder = RecordsBuilder(log.log_end_offset, partition_leader_epoch=plan.leader_epoch)
+        for key, value in some:
+            builder.append(plan.time_ms, key, value)
+        log.append_as_follower(builder.build(), leader_epoch=plan.leader_epoch, now_ms=plan.time_ms)

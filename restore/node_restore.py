@@ -1,0 +1,205 @@
+"""Restores one node: downloads the partitions that it will lead, builds their logs, and formats its directories."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.metadata.image import MetadataImage
+from broker.replication.topic_settings import topic_settings
+from config.dynamic import ConfigLayers
+from protocol.ids import TopicIdPartition, TopicPartition
+from raft.voters import VoterSet
+from restore.directories import NodeDirectories, Progress
+from restore.errors import DamagedLogError, RestoreError
+from restore.layout import LogLayout, batches_from, lay_out, plan_reads
+from restore.logs import BuiltLog, build_log, download_name, downloaded_size
+from restore.plan import RestorePlan
+from restore.source import BackupPoint
+from restore.tiered import TieredPart, TieredSource
+from storage.backup.points import Range
+from storage.directory_names import log_name, parse_name
+from storage.log_config import LogConfig
+
+SYNC_BYTES: Final = 1 << 30
+"""An interrupted download repeats at most this much."""
+
+
+class _Destination(NamedTuple):
+    path: str
+    position: int
+    trim_offset: int | None
+
+
+class _Log(NamedTuple):
+    layout: LogLayout
+    config: LogConfig
+    tiered: TieredPart | None
+    log_dir: str = ""
+
+    @property
+    def directory(self) -> str:
+        return f"{self.log_dir}/{log_name(self.layout.name.topic_partition)}"
+
+    @property
+    def size(self) -> int:
+        return self.layout.size + (0 if self.tiered is None else self.tiered.download_size)
+
+
+class NodeRestore:
+    def __init__(
+        self,
+        node: NodeDirectories,
+        plan: RestorePlan,
+        point: BackupPoint,
+        image: MetadataImage,
+        voters: VoterSet | None,
+        tiered: TieredSource,
+    ) -> None:
+        """`image` is the restored metadata, and `voters` is None for a static quorum. This writes nothing."""
+        self.node = node
+        self._files = node.files
+        self._plan = plan
+        self._point = point
+        self._image = image
+        self._voters = voters
+        self._tiered = tiered
+        self.progress = Progress(plan, "", "")
+        self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
+        self._reads = list(plan_reads(self._destinations()))
+        self.size = sum(log.size for log in self._logs)
+        self.partitions_count = len(self._logs)
+
+    def _led_logs(self, image: MetadataImage) -> Iterator[_Log]:
+        node_id = self.node.config.node_id
+        layers = ConfigLayers(self.node.config, image.configs.of_cluster(), image.configs.of_broker(node_id))
+        for topic in image.topics.by_id.values():
+            numbers = [number for number, each in topic.partitions.items() if each.preferred_replica == node_id]
+            if not numbers:
+                continue
+            config = topic_settings(layers, image.configs.of_topic(topic.name)).log_config
+            for number in numbers:
+                name = TopicIdPartition(topic.id, topic.name, number)
+                backup = self._point.partition(name)
+                part = self._tiered.part_of(name, backup)
+                layout = lay_out(name, backup, config.segment_bytes, 0 if part is None else part.end_offset)
+                yield _Log(layout, config, part)
+
+    def _destinations(self) -> Iterator[tuple[Range, _Destination]]:
+        for log in self._logs:
+            for segment in log.layout.segments:
+                path, position = f"{log.directory}/{download_name(segment.base_offset)}", 0
+                for each in segment.ranges:
+                    yield each, _Destination(path, position, segment.base_offset if segment.is_trimmed else None)
+                    position += each.size
+
+    def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
+        """Locks the directories, and checks that they are still as they were found, and have enough space."""
+        self.node.lock(locks)
+        if self.node.read_progress() != interrupted:
+            raise RestoreError(f"another restore has written to {self.node.paths[0]} meanwhile")
+        if interrupted is None:
+            for path in self.node.config.log_dirs:
+                self.node.check_space(path, sum(log.size for log in self._logs if log.log_dir == path))
+
+    def begin(self, interrupted: Progress | None, attempt: str) -> None:
+        """Continues the interrupted restore, or removes its files if it had another plan or layout."""
+        digest = hashlib.sha256(repr([log.directory for log in self._logs]).encode())
+        for read in self._reads:
+            digest.update(repr(read).encode())
+        self.progress = Progress(self._plan, attempt, digest.hexdigest())
+        if interrupted is not None and interrupted.plan == self._plan:
+            if interrupted.layout == self.progress.layout:
+                self.progress = interrupted
+                return
+            self.progress = replace(self.progress, attempt=interrupted.attempt)
+        self.node.write_progress(replace(self.progress, layout=""))
+        for path in self.node.paths:
+            for name in self._files.list_dir(path):
+                if parse_name(name) is not None and self._files.is_dir(f"{path}/{name}"):
+                    self._files.remove_tree(f"{path}/{name}")
+        for log in self._logs:
+            self._files.make_dirs(log.directory)
+        for path in self.node.paths:
+            self._files.sync_dir(path)
+        self.node.write_progress(self.progress)
+
+    def download(self, on_bytes: Callable[[int], None]) -> None:
+        if self.progress.log_sizes is not None:
+            on_bytes(self.size)
+            return
+        self._download_ranges(on_bytes)
+        for log in self._logs:
+            if log.tiered is not None and log.tiered.downloads:
+                for wanted in log.tiered.downloads:
+                    self._tiered.download(wanted, self._files, log.directory, on_bytes)
+                self._files.sync_dir(log.directory)
+        sizes = [downloaded_size(self._files, log.directory) for log in self._logs]
+        self.progress = replace(self.progress, log_sizes=sizes)
+        self.node.write_progress(self.progress)
+
+    def _download_ranges(self, on_bytes: Callable[[int], None]) -> None:
+        progress = self.progress
+        on_bytes(sum(each.size for read in self._reads[: progress.reads_done] for each, _ in read.ranges))
+        unsynced: dict[str, None] = {}
+        unsynced_bytes = 0
+        for done, parts in enumerate(self._point.read(self._reads[progress.reads_done :]), progress.reads_done + 1):
+            for data, destination in parts:
+                self._write(data, destination)
+                unsynced[destination.path] = None
+                unsynced_bytes += len(data)
+            on_bytes(sum(len(data) for data, _ in parts))
+            if unsynced_bytes >= SYNC_BYTES or done == len(self._reads):
+                for path in unsynced:
+                    self._files.sync_file(path)
+                for directory in dict.fromkeys(path.rpartition("/")[0] for path in unsynced):
+                    self._files.sync_dir(directory)
+                self.node.write_progress(replace(progress, reads_done=done))
+                unsynced, unsynced_bytes = {}, 0
+
+    def _write(self, data: memoryview, destination: _Destination) -> None:
+        if destination.trim_offset is not None:
+            data = batches_from(data, destination.trim_offset)
+        file = self._files.open(destination.path, create=True)
+        try:
+            file.pwritev([data], destination.position)
+        finally:
+            file.close()
+
+    def build_logs(self, on_bytes: Callable[[int], None]) -> None:
+        stale = set(self._plan.stale)
+        stale_ends = {name: each.end_offset for name, each in self._point.partitions() if each.key in stale}
+        built: dict[str, dict[TopicPartition, BuiltLog]] = {path: {} for path in self.node.config.log_dirs}
+        for log, size in zip(self._logs, self.progress.log_sizes or (), strict=True):
+            seed_files = {} if log.tiered is None else log.tiered.seed_files
+            try:
+                built[log.log_dir][log.layout.name.topic_partition] = build_log(
+                    self._files, log.directory, log.layout, size, log.config, self._plan, stale_ends, seed_files
+                )
+            except DamagedLogError:
+                self.node.write_progress(replace(self.progress, layout=""))  # The next attempt downloads again.
+                raise
+            on_bytes(log.size)
+        if self.node.config.is_broker:
+            for path, logs in built.items():
+                self.node.write_checkpoints(path, logs, self._plan)
+
+    def format_directories(self) -> None:
+        if self.node.config.is_controller:
+            self.node.write_metadata(self._image, self._plan, self._voters)
+        self.node.write_identity(self._plan, self._voters)
+
+
+def _spread(logs: list[_Log], log_dirs: list[str]) -> list[_Log]:
+    """Gives each log a directory, so that these fill evenly."""
+    loads = dict.fromkeys(log_dirs, (0, 0))
+    placed = []
+    for log in sorted(logs, key=lambda log: -log.size):
+        path = min(loads, key=lambda each: loads[each] if log.size else loads[each][::-1])
+        loads[path] = loads[path][0] + log.size, loads[path][1] + 1
+        placed.append(log._replace(log_dir=path))
+    return placed

@@ -1,0 +1,296 @@
+"""Chooses the backup point, decides whether the restore may take over the backup, and makes or finds the plan.
+
+An idle cluster writes nothing, so only a recorded clean stop shows that the original is gone. A restore takes over by
+writing the next point, which begins a new generation and holds the plan. That fences the original's backup. The other
+nodes of the restored cluster find the plan there.
+
+Each node records the end of its restore in `restores/GENERATION/NODE`. So a plan is used once per node, and a second
+restore gets higher epochs and ids even if the cluster of the first has never written a point.
+
+A copy writes nothing. Its plan is derived from the point, so that its nodes agree without a record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from admin.times import time_text
+from broker.environment.environment import Random
+from config.node_config import NodeConfig
+from config.single_node import is_single_node
+from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
+from protocol.ids import Uuid, derived_id, uuid_to_string
+from restore.errors import OriginalMayRunError, RestoreError
+from restore.plan import (
+    EPOCH_GAP,
+    METADATA_OFFSET_GAP,
+    PRODUCER_ID_GAP,
+    Mode,
+    RestorePlan,
+    decode_plan,
+    encode_plan,
+)
+from restore.source import BackupPoint, MapFunction
+from restore.transactions import prepared_commits
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError
+from storage.backup.points import PointHeader
+from storage.backup.state import BackupState, full_point
+from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
+from storage.remote.object_store import ObjectStore
+
+SCHEMAS_TOPIC: Final = "_schemas"
+_EPOCH_MAX: Final = 2**31 - 1
+
+
+class RestoreOptions(NamedTuple):
+    mode: Mode = Mode.REPLACE
+    at_ms: int | None = None
+    point: int | None = None
+    """The number of a point. Only this selects an incomplete one."""
+    brokers: Sequence[int] | None = None
+    force: bool = False
+    fork_url: str = ""
+    initial_controllers: str | None = None
+    """As for `barnabas format`."""
+    schemas_topics: Sequence[str] = ()
+    """The topics of schema registries, besides `_schemas`."""
+
+
+class Planner:
+    """Raises RestoreError, BackupFormatError and StoreError."""
+
+    def __init__(
+        self, store: ObjectStore, configs: Sequence[NodeConfig], options: RestoreOptions, map_function: MapFunction
+    ) -> None:
+        """`configs` are the nodes that are restored here."""
+        self._store = store
+        self._configs = configs
+        self._options = options
+        self._map = map_function
+        self._chain = Chain(store)
+        latest = self._chain.latest()
+        if latest is None:
+            raise RestoreError("there is no backup point at this URL")
+        self._latest = latest
+        first = self._chain.point(latest.generation_start).header
+        self._current_plan = decode_plan(first.restore) if first.restore else None
+
+    def _open_point(self, number: int) -> BackupPoint:
+        return BackupPoint(self._store, number, self._map)
+
+    def find_or_make_plan(
+        self, interrupted: Sequence[RestorePlan], random: Random, now_ms: int
+    ) -> tuple[RestorePlan, BackupPoint, bool]:
+        """Returns the plan, its point, and whether the plan is new. `interrupted` are the plans in the directories."""
+        plan = self._plan_to_continue(next(iter(interrupted), None))
+        if plan is not None:
+            return plan, self._open_point(plan.point), False
+        return *self._new_plan(random.uuid(), now_ms), True
+
+    def _plan_to_continue(self, interrupted: RestorePlan | None) -> RestorePlan | None:
+        """Returns the plan of an interrupted restore, or of one that other nodes have begun, if it fits the options."""
+        if self._options.mode is not Mode.REPLACE:
+            return interrupted if interrupted is not None and self._fits(interrupted) else None
+        plan = self._current_plan
+        if plan is None:
+            return None
+        is_own = interrupted is not None and interrupted.generation == plan.generation
+        if not is_own and any(self._completion(plan, each.node_id) for each in self._configs):
+            return None
+        if self._fits(plan):
+            return plan
+        here = {each.node_id for each in self._configs}
+        done = [each for each in plan.brokers if each not in here and self._completion(plan, each)]
+        if self._latest.restore and 0 < len(done) < len(plan.brokers):
+            raise RestoreError(
+                f"a restore of point {plan.point} for the brokers {_listed(plan.brokers)} is under way, and is "
+                f"finished on {_listed(done)}. To join it, leave out --at, --point and --brokers. To begin another "
+                f"one, empty the directories of broker {done[0]}, and restore it first"
+            )
+        return None
+
+    def _fits(self, plan: RestorePlan) -> bool:
+        options = self._options
+        if plan.point < self._latest.oldest or (plan.mode, plan.fork_url) != (options.mode, options.fork_url):
+            return False
+        if self._wanted_brokers() not in (None, plan.brokers):
+            return False
+        if any(each.is_broker and each.node_id not in plan.brokers for each in self._configs):
+            return False
+        if options.at_ms is not None:
+            # A time after the original's last point selects the point that began the restore, or a later one.
+            return plan.at_ms == options.at_ms or plan.point == self._chain.number_at(self._latest, options.at_ms)
+        return options.point in (None, plan.point)
+
+    def _new_plan(self, new_id: Uuid, now_ms: int) -> tuple[RestorePlan, BackupPoint]:
+        options = self._options
+        is_copy = options.mode is not Mode.REPLACE
+        if not (is_copy or options.force or self._latest.is_clean_stop):
+            raise OriginalMayRunError(self._why_original_may_run())
+        point = self._open_point(self._chosen_number())
+        header = point.header
+        brokers = self._brokers(point)
+        if is_copy:
+            self._check_same_point(header, brokers)
+            new_id = derived_id(options.mode.value, options.fork_url, header.generation, header.number, brokers)
+        highest = header if is_copy else self._latest
+        plan = RestorePlan(
+            mode=options.mode,
+            fork_url=options.fork_url,
+            generation=uuid_to_string(new_id),
+            cluster_id=uuid_to_string(new_id) if is_copy else header.cluster_id,
+            point=header.number,
+            point_time_ms=header.time_ms,
+            at_ms=options.at_ms,
+            time_ms=max(now_ms, self._latest.time_ms),
+            brokers=brokers,
+            leader_epoch=highest.highest_leader_epoch + EPOCH_GAP,
+            next_producer_id=max(highest.next_producer_id, 0) + PRODUCER_ID_GAP,
+            metadata_offset=highest.metadata_offset + METADATA_OFFSET_GAP,
+            raft_epoch=highest.metadata_epoch + EPOCH_GAP,
+            stale=decode_plan(header.restore).stale if header.restore else header.stale,
+            commits=prepared_commits(point.records(TRANSACTION_STATE_TOPIC)),
+            highest_schema_ids=self._highest_schema_ids(point),
+        )
+        if max(plan.leader_epoch, plan.raft_epoch) > _EPOCH_MAX - EPOCH_GAP:
+            raise RestoreError("the leader epochs of this backup are used up")
+        return plan, point
+
+    def _why_original_may_run(self) -> str:
+        return (
+            f"the backup does not end with a clean stop, so its cluster may still run (the last point is of "
+            f"{time_text(self._latest.time_ms)}, and an idle cluster writes none). If the cluster is gone, use "
+            "`barnabas restore --force`. For a copy beside it, use `barnabas restore --fork URL` or `--read-only`"
+        )
+
+    def _chosen_number(self) -> int:
+        options, latest = self._options, self._latest
+        number = find_point(self._chain, latest, options.point, options.at_ms)
+        header = self._chain.point(number).header
+        if header.is_complete or options.point is not None:
+            return number
+        text = (
+            f"point {number} of {time_text(header.time_ms)} is incomplete: {len(header.stale)} partitions had no "
+            f"leader, and are older than the others. `--point {number}` restores the most records, but transactions "
+            "may be partly missing."
+        )
+        if header.last_complete >= latest.oldest:
+            complete = self._chain.point(header.last_complete).header
+            text += f" `--point {complete.number}` restores the last complete point, of {time_text(complete.time_ms)}."
+        raise RestoreError(text.removesuffix("."))
+
+    def _wanted_brokers(self) -> tuple[int, ...] | None:
+        return None if self._options.brokers is None else tuple(sorted(set(self._options.brokers)))
+
+    def _brokers(self, point: BackupPoint) -> tuple[int, ...]:
+        here = tuple(sorted(each.node_id for each in self._configs if each.is_broker))
+        brokers = self._wanted_brokers()
+        if brokers is None:
+            has_whole_quorum = is_single_node(self._configs[0]) or len(self._configs) > 1
+            brokers = here if here and has_whole_quorum else tuple(sorted(point.image.cluster.brokers))
+        if not brokers or not set(here) <= set(brokers):
+            raise RestoreError(
+                f"the restored cluster would have the brokers {_listed(brokers)}, but not {_listed(here)}: name all "
+                "its brokers with --brokers"
+            )
+        return brokers
+
+    def _check_same_point(self, header: PointHeader, brokers: Sequence[int]) -> None:
+        is_whole = set(brokers) <= {each.node_id for each in self._configs} and self._configs[0].is_controller
+        if not is_whole and self._options.point is None and self._options.at_ms is None:
+            raise RestoreError(
+                f"all nodes of a copy must restore the same point: add `--point {header.number}`, the newest, on each"
+            )
+
+    def _highest_schema_ids(self, point: BackupPoint) -> dict[str, dict[str, int]]:
+        earlier = {} if self._current_plan is None else self._current_plan.highest_schema_ids
+        try:
+            newest = point if point.header.number == self._latest.number else self._open_point(self._latest.number)
+            return self._raised_schema_ids([newest] if newest is point else [point, newest], earlier)
+        except BackupFormatError:
+            # Damage in later points may be the reason for restoring this one.
+            return self._raised_schema_ids([point], earlier)
+
+    def _raised_schema_ids(
+        self, points: Sequence[BackupPoint], earlier: dict[str, dict[str, int]]
+    ) -> dict[str, dict[str, int]]:
+        raised = {}
+        for topic in sorted({SCHEMAS_TOPIC, *self._options.schemas_topics, *earlier}):
+            if topic in earlier or any(topic in each.image.topics.by_name for each in points):
+                from restore.schema_ids import raised_ids  # The registry is slow to import.
+
+                records = (record for each in points for record in each.records(topic))
+                raised[topic] = raised_ids(records, earlier.get(topic, {}))
+            elif topic != SCHEMAS_TOPIC:
+                raise RestoreError(f"--schemas-topic: the backup has no topic {topic}")
+        return raised
+
+    def take_over(self, plan: RestorePlan, state: BackupState) -> None:
+        """Begins the plan's generation with a copy of the restored point."""
+        number = self._latest.number + 1
+        header = PointHeader(
+            number=number,
+            base=number,
+            oldest=self._latest.oldest,
+            time_ms=plan.time_ms,
+            cluster_id=plan.cluster_id,
+            generation=plan.generation,
+            generation_start=number,
+            metadata_key=state.header.metadata_key,
+            metadata_offset=plan.metadata_offset - 1,
+            metadata_epoch=plan.raft_epoch,
+            highest_leader_epoch=plan.leader_epoch,
+            next_producer_id=plan.next_producer_id,
+            last_complete=number,
+            restore=encode_plan(plan),
+        )
+        partitions = {key: replace(each, is_final=False) for key, each in state.partitions.items()}
+        try:
+            self._chain.append(full_point(BackupState(header, partitions, state.object_sizes)))
+        except ObjectExistsError:
+            raise RestoreError(
+                f"point {number} was written meanwhile. If another node of this restore has done that, run the command "
+                "again. Otherwise the original cluster still runs: stop it first, or make a copy with --fork"
+            ) from None
+
+    def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
+        """`attempt` identifies the directories that the node was restored into."""
+        latest = self._chain.latest(after=self._latest.number) or self._latest
+        if latest.generation != plan.generation:
+            raise RestoreError("another restore has taken over the backup meanwhile: run the command again to join it")
+        try:
+            self._store.create(_completion_key(plan, node_id), attempt.encode())
+        except ObjectExistsError:
+            if self._completion(plan, node_id) != attempt.encode():
+                raise RestoreError(f"node {node_id} was restored into other directories meanwhile") from None
+
+    def _completion(self, plan: RestorePlan, node_id: int) -> bytes | None:
+        try:
+            return self._store.get(_completion_key(plan, node_id))
+        except ObjectNotFoundError:
+            return None
+
+
+def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int | None) -> int:
+    """Returns the number of the point with this number or time; by default the newest. Raises RestoreError."""
+    if number is not None and not latest.oldest <= number <= latest.number:
+        raise RestoreError(f"there is no point {number}: the backup has {latest.oldest} to {latest.number}")
+    if at_ms is None:
+        return number or latest.number
+    number = chain.number_at(latest, at_ms)
+    if number is None:
+        oldest = chain.point(latest.oldest).header
+        raise RestoreError(f"the oldest point is of {time_text(oldest.time_ms)}, after {time_text(at_ms)}")
+    return number
+
+
+def _completion_key(plan: RestorePlan, node_id: int) -> str:
+    return f"restores/{plan.generation}/{node_id}"
+
+
+def _listed(ids: Sequence[int]) -> str:
+    return ",".join(map(str, ids)) or "(none)"

@@ -1,0 +1,143 @@
+"""Restores one or more nodes of a cluster from a backup.
+
+1. Check that the directories are empty, or are those of an interrupted restore (directories.py).
+2. Find the plan that other nodes or an earlier attempt have made, or make one (planning.py).
+3. Check that the nodes can be restored. Only then take over the backup.
+4. Download the segments, and build the logs (node_restore.py, logs.py).
+5. Record the completion in the backup, and format the directories with the new metadata (metadata.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from typing import NamedTuple, TypeAlias
+
+from broker.environment.environment import Random
+from broker.node.formatting import FormatError, FormatOptions, initial_voters
+from config.definition import ConfigError
+from config.node_config import NodeConfig
+from config.single_node import is_single_node
+from protocol.errors import DecodeError, StorageError
+from protocol.ids import uuid_to_string
+from raft.voters import VoterSet
+from restore.directories import NodeDirectories
+from restore.errors import RestoreError
+from restore.metadata import restored_image
+from restore.node_restore import NodeRestore
+from restore.plan import Mode, RestorePlan
+from restore.planning import Planner, RestoreOptions
+from restore.source import MapFunction
+from restore.tiered import OpenStore, TieredSource
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError
+from storage.files import Files
+from storage.remote.errors import StoreError
+from storage.remote.object_store import ObjectStore
+from storage.remote.opening import open_store
+
+ShowProgress: TypeAlias = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
+"""Takes the name of a step and its size in bytes. Its function takes the bytes done since the last call."""
+
+
+class RestoreResult(NamedTuple):
+    plan: RestorePlan
+    partitions_count: int
+    size: int
+
+
+def no_progress(step: str, size: int) -> AbstractContextManager[Callable[[int], None]]:
+    return nullcontext(lambda done: None)
+
+
+def restore(
+    store: ObjectStore,
+    nodes: Sequence[tuple[NodeConfig, Files]],
+    options: RestoreOptions,
+    random: Random,
+    now_ms: int,
+    *,
+    fork_store: ObjectStore | None = None,
+    open_tiered_store: OpenStore = open_store,
+    map_function: MapFunction = map,
+    show_progress: ShowProgress = no_progress,
+) -> RestoreResult:
+    """Raises RestoreError. After an error or a crash, the same call continues the restore.
+
+    `fork_store` is the place of a fork's future backup.
+    """
+    directories = [NodeDirectories(config, files) for config, files in nodes]
+    try:
+        with ExitStack() as locks:
+            first = directories[0].read_progress()
+            if first is not None:
+                directories = [node for node in directories if not node.is_finished(first.plan)]
+            interrupted = [node.read_progress() for node in directories]
+            planner = Planner(store, [config for config, _ in nodes], options, map_function)
+            plan, point, is_new = planner.find_or_make_plan([each.plan for each in interrupted if each], random, now_ms)
+            if fork_store is not None:
+                _check_unused(fork_store, plan, len(directories))
+            voters = [_voters(node.config, plan, options, random) for node in directories]
+            preset = voters[0].ids if voters[0] and options.initial_controllers else ()
+            image = restored_image(point.image, plan, preset_directories=preset)
+            tiered = TieredSource(point, *nodes[0], plan.mode, open_tiered_store)
+            restores = [
+                NodeRestore(node, plan, point, image, its_voters, tiered)
+                for node, its_voters in zip(directories, voters, strict=True)
+            ]
+            for each, earlier in zip(restores, interrupted, strict=True):
+                each.claim_directories(locks, earlier)
+            if is_new and plan.mode is Mode.REPLACE:
+                planner.take_over(plan, point.state)
+            attempt = uuid_to_string(random.uuid())
+            for each, earlier in zip(restores, interrupted, strict=True):
+                each.begin(earlier, attempt)
+            _write(restores, planner, show_progress)
+            partitions_count = sum(each.partitions_count for each in restores)
+            return RestoreResult(plan, partitions_count, sum(each.size for each in restores))
+    except (BackupFormatError, StoreError, StorageError, DecodeError, ConfigError, FormatError, OSError) as error:
+        raise RestoreError(str(error)) from error
+
+
+def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
+    """Only the nodes of this fork that have started already may have written to its backup."""
+    latest = Chain(fork_store).latest()
+    if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):
+        raise RestoreError(f"{plan.fork_url} already has a backup, and a fork needs an empty place for its own")
+
+
+def _write(restores: Sequence[NodeRestore], planner: Planner, show_progress: ShowProgress) -> None:
+    size = sum(each.size for each in restores)
+    with show_progress("downloading", size) as on_bytes:
+        for each in restores:
+            each.download(on_bytes)
+    with show_progress("indexing", size) as on_bytes:
+        for each in restores:
+            each.build_logs(on_bytes)
+    for each in restores:
+        if each.progress.plan.mode is Mode.REPLACE:
+            planner.record_completion(each.progress.plan, each.node.config.node_id, each.progress.attempt)
+        each.format_directories()
+    # The first node is last, so its progress file tells a repeated call that the others belong to this restore.
+    for each in reversed(restores):
+        each.node.remove_progress()
+
+
+def _voters(config: NodeConfig, plan: RestorePlan, options: RestoreOptions, random: Random) -> VoterSet | None:
+    """Returns the first voters of a dynamic quorum."""
+    if not config.is_controller:
+        return None
+    is_dynamic = not config.controller_quorum_voters
+    if is_dynamic and options.initial_controllers is None and not is_single_node(config):
+        raise RestoreError(
+            "this controller has no controller.quorum.voters, so name the voters with --initial-controllers, the same "
+            "on every controller"
+        )
+    metadata_number = [*config.log_dirs, config.metadata_log_dir].index(config.metadata_log_dir)
+    format_options = FormatOptions(
+        plan.cluster_id,
+        standalone=is_dynamic and options.initial_controllers is None,
+        initial_controllers=options.initial_controllers,
+        directory_id=plan.directory_id(config.node_id, metadata_number),
+    )
+    return initial_voters(config, format_options, random)

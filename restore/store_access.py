@@ -1,0 +1,79 @@
+"""How commands use an object store: with several requests at a time, and with retries. The simulator does without."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, Final, TypeVar
+
+from protocol.wire import Buffer
+from storage.files import Files
+from storage.remote.errors import StoreError
+from storage.remote.location import StoreLocation
+from storage.remote.object_store import ObjectInfo, ObjectStore
+from storage.remote.opening import open_store
+
+T = TypeVar("T")
+
+CONCURRENT_REQUESTS: Final = 8
+RETRY_PAUSES_S: Final = (0.2, 1.0, 3.0)
+
+
+def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]:
+    """Like `map`, but works a few items ahead on threads. So memory is bounded however many items there are."""
+    pending: deque[Future[T]] = deque()
+    executor = ThreadPoolExecutor(CONCURRENT_REQUESTS, "restore")
+    try:
+        for item in items:
+            pending.append(executor.submit(function, item))
+            if len(pending) >= CONCURRENT_REQUESTS:
+                yield pending.popleft().result()
+        while pending:
+            yield pending.popleft().result()
+    finally:
+        executor.shutdown(wait=False, cancel_futures=True)
+
+
+def open_retrying_store(location: StoreLocation, files: Files | None = None) -> ObjectStore:
+    return RetryingStore(open_store(location, files))
+
+
+class RetryingStore:
+    """Repeats requests after transient errors. A repeated `create` may find its own object."""
+
+    def __init__(self, store: ObjectStore, sleep: Callable[[float], None] = time.sleep) -> None:
+        self._store = store
+        self._sleep = sleep
+
+    def put(self, key: str, parts: Iterable[Buffer]) -> int:
+        return self._store.put(key, parts)  # The parts can be read only once.
+
+    def create(self, key: str, data: Buffer) -> None:
+        self._retry(lambda: self._store.create(key, data))
+
+    def get(self, key: str) -> bytes:
+        return self._retry(lambda: self._store.get(key))
+
+    def get_range(self, key: str, position: int, size: int) -> Buffer:
+        return self._retry(lambda: self._store.get_range(key, position, size))
+
+    def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
+        return iter(self._retry(lambda: tuple(self._store.list(prefix, start_after))))
+
+    def delete(self, keys: Iterable[str]) -> None:
+        self._store.delete(keys)
+
+    def copy(self, source: str, target: str) -> None:
+        self._retry(lambda: self._store.copy(source, target))
+
+    def _retry(self, request: Callable[[], T]) -> T:
+        for pause_s in RETRY_PAUSES_S:
+            try:
+                return request()
+            except StoreError as error:
+                if not error.retriable:
+                    raise
+            self._sleep(pause_s)
+        return request()

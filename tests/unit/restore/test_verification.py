@@ -1,0 +1,85 @@
+"""`barnabas backup verify` finds each kind of damage, and names the object."""
+
+from __future__ import annotations
+
+import pytest
+
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
+from restore.store_access import CONCURRENT_REQUESTS, RetryingStore, concurrent_map
+from restore.verification import verify
+from storage.backup.chain import Chain
+from storage.remote.errors import StoreAccessError, StoreUnavailableError
+from tests.unit.restore.backups import START_MS, BackupBuilder, contents
+
+
+def three_points():
+    backup = BackupBuilder()
+    backup.topic("orders")
+    for _ in range(3):
+        backup.append("orders", [b"value"])
+        backup.point()
+    return backup
+
+
+def problems(store, number=3):
+    return verify(store, Chain(store).latest(), number).problems
+
+
+def test_an_intact_backup_is_read_and_not_changed():
+    store = three_points().store
+    before = contents(store)
+    assert verify(store, Chain(store).latest(), 2) == (3, 6, 146, [])
+    assert contents(store) == before
+
+
+@pytest.mark.parametrize("prefix", ["points/000000000002", "data/000000000002", "metadata/000000000002"])
+@pytest.mark.parametrize("damage", ["missing", "short", "changed"])
+def test_damage_is_named(prefix, damage):
+    store = three_points().store
+    ((key, *_),) = store.list(prefix)
+    data = store.get(key)
+    if damage == "missing":
+        store.delete([key])
+    else:
+        store.put(key, [data[:-9] if damage == "short" else data[:30] + bytes([data[30] ^ 1]) + data[31:]])
+    (problem,) = problems(store)
+    assert key in problem
+
+
+def test_records_that_only_older_points_have_are_read_on_request():
+    backup = three_points()
+    first, *rest = backup.partitions["orders", 0].ranges
+    backup.change("orders", log_start_offset=1, ranges=tuple(rest))
+    backup.point()
+    backup.store.put(first.key, [backup.store.get(first.key).replace(b"value", b"other")])
+    assert problems(backup.store, 4) == []
+    assert first.key in problems(backup.store, None)[0]
+
+
+def test_a_batch_that_was_damaged_before_its_upload():
+    backup = three_points()
+    backup.add_batch("orders", 0, build_batch([Record(3, START_MS, None, b"value")]).replace(b"value", b"other"))
+    (problem,) = problems(backup.store, backup.point())
+    assert "wrong checksum at offset 3" in problem
+
+
+def test_reads_run_only_a_few_ahead_of_their_consumer():
+    taken = []
+    results = concurrent_map(lambda number: number * 2, (taken.append(each) or each for each in range(100)))
+    assert next(results) == 0
+    assert len(taken) == CONCURRENT_REQUESTS
+    assert list(results) == list(range(2, 200, 2))
+
+
+@pytest.mark.parametrize(("error", "attempts"), [(StoreUnavailableError, 4), (StoreAccessError, 1)])
+def test_only_transient_errors_are_retried(error, attempts):
+    class Failing:
+        def get(self, key):
+            calls.append(key)
+            raise error
+
+    calls = []
+    with pytest.raises(error):
+        RetryingStore(Failing(), lambda _: None).get("key")
+    assert len(calls) == attempts
