@@ -11,15 +11,20 @@ KIP-110 (zstd), KIP-390 (levels).
 
 from __future__ import annotations
 
+import threading
 import zlib
 from collections.abc import Callable
 from enum import IntEnum
 from functools import cache
 from struct import Struct
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from protocol.errors import DecodeError
+from protocol.records.native import native as _native
 from protocol.wire import Buffer
+
+if TYPE_CHECKING:
+    from zstandard import ZstdDecompressor
 
 
 class CompressionType(IntEnum):
@@ -47,6 +52,8 @@ _LZ4_MAGIC: Final = 0x184D2204
 _ZSTD_MAGIC: Final = 0xFD2FB528
 _ZSTD_BLOCK_BYTES_MAX: Final = 128 * 1024
 _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
+_ZSTD_KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Enough for the window of 2 MB that the default level declares."""
 _GZIP_MEMBERS_MAX: Final = 64
 
 
@@ -58,6 +65,14 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
 def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> bytes:
     """Decompresses a records section. Raises DecodeError if it is malformed, of an unknown codec, or exceeds
     `max_bytes`."""
+    fast_path = _FAST_PATHS.get(codec)
+    if fast_path is not None and (output := fast_path(data, max_bytes)) is not None:
+        return output
+    return decompress_with_library(codec, data, max_bytes)
+
+
+def decompress_with_library(codec: int, data: Buffer, max_bytes: int) -> bytes:
+    """The general path of `decompress`."""
     decompressor = _DECOMPRESSORS.get(codec)
     if decompressor is None:
         raise DecodeError(f"unknown compression type {codec}")
@@ -310,6 +325,15 @@ def _lz4_frame(view: memoryview) -> tuple[int, int]:
 # zstd: one or more frames, and skippable frames among them
 
 
+class _IdleDecompressors(threading.local):
+    """Creating a zstd decompressor takes longer than decompressing a small batch, so each thread keeps its last one."""
+
+    zstd: ZstdDecompressor | None = None
+
+
+_idle: Final = _IdleDecompressors()
+
+
 def _compress_zstd(data: Buffer, level: int | None) -> bytes:
     import zstandard
 
@@ -343,12 +367,16 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
         if zstandard.frame_content_size(frame) > size_max:
             raise _too_large("zstd", max_bytes) if limited else DecodeError("zstd frame declares too large a size")
         # The output buffer is made at once in its full size, so the size must be a near bound, not max_bytes.
-        decompressor = zstandard.ZstdDecompressor(max_window_size=_ZSTD_WINDOW_BYTES_MAX)
-        return decompressor.decompress(frame, max_output_size=max(size_max, 1))
+        decompressor = _idle.zstd or zstandard.ZstdDecompressor(max_window_size=_ZSTD_WINDOW_BYTES_MAX)
+        _idle.zstd = None
+        output = decompressor.decompress(frame, max_output_size=max(size_max, 1))
     except zstandard.ZstdError as error:
         if limited:
             raise DecompressionLimitError(f"malformed zstd data, or larger than {max_bytes} bytes: {error}") from None
         raise DecodeError(f"malformed zstd data: {error}") from None
+    if decompressor.memory_size() <= _ZSTD_KEPT_BYTES_MAX:
+        _idle.zstd = decompressor
+    return output
 
 
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
@@ -400,3 +428,6 @@ _DECOMPRESSORS: Final[dict[int, Callable[[Buffer, int], bytes]]] = {
     CompressionType.LZ4: _decompress_lz4,
     CompressionType.ZSTD: _decompress_zstd,
 }
+_FAST_PATHS: Final[dict[int, Callable[[Buffer, int], bytes | None]]] = (
+    {CompressionType.SNAPPY: _native.decompress_snappy, CompressionType.LZ4: _native.decompress_lz4} if _native else {}
+)

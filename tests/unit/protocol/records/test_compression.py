@@ -16,7 +16,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.errors import DecodeError
-from protocol.records.compression import CompressionType, compress, decompress, with_lz4_header_checksum
+from protocol.records.compression import (
+    CompressionType,
+    compress,
+    decompress,
+    decompress_with_library,
+    with_lz4_header_checksum,
+)
+from protocol.records.native import native
+from tests.support.needs import needs
 
 GZIP, SNAPPY, LZ4, ZSTD = CompressionType.GZIP, CompressionType.SNAPPY, CompressionType.LZ4, CompressionType.ZSTD
 CODECS = [GZIP, SNAPPY, LZ4, ZSTD]
@@ -56,6 +64,36 @@ def test_cut_data(codec: int) -> None:
             continue
         with pytest.raises(DecodeError):
             decompress(codec, packed[:cut])
+
+
+@pytest.mark.parametrize("codec", [SNAPPY, LZ4])
+def test_the_c_extension_agrees_with_the_library(codec: int) -> None:
+    needs(native is not None, "the C extension (tools/build_native.py)")
+    fast_path = native.decompress_lz4 if codec == LZ4 else native.decompress_snappy
+    draw, accepted = random.Random(codec), 0
+    runs = b"".join(NOISE[:period] * draw.randrange(1, 40) + draw.randbytes(3) for period in range(1, 40))
+    for data in TEXT, NOISE, runs, bytes(200_000):
+        assert fast_path(compress(codec, data), 1 << 20) == data
+    for _ in range(3000):
+        packed = bytearray(compress(codec, draw.choice((TEXT, runs))[: draw.randrange(1, 600)]))
+        packed[draw.randrange(len(packed))] = draw.choice((0, 1, 0xF0, 0xFF, draw.randrange(256)))
+        if (found := fast_path(packed, 1000)) is not None:
+            assert found == decompress_with_library(codec, packed, 1000)
+            accepted += 1
+    assert accepted > 500
+
+
+def test_zstd_works_after_a_failure_and_after_a_large_window() -> None:
+    packed = compress(ZSTD, TEXT)
+    stream = zstandard.ZstdCompressor(
+        compression_params=zstandard.ZstdCompressionParameters(window_log=25)
+    ).compressobj()
+    for _ in range(2):
+        with pytest.raises(DecodeError):
+            decompress(ZSTD, packed[:30] + bytes(50) + packed[80:])
+        assert decompress(ZSTD, packed) == TEXT
+    assert decompress(ZSTD, stream.compress(TEXT[:999]) + stream.flush()) == TEXT[:999]
+    assert decompress(ZSTD, packed) == TEXT
 
 
 def test_unknown_codec() -> None:
@@ -167,6 +205,7 @@ class TestLz4:
     def library(self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
         if request.param == "cramjam":
             monkeypatch.setattr("protocol.records.compression._import_lz4", lambda: None)
+            monkeypatch.setattr("protocol.records.compression._FAST_PATHS", {})
 
     @pytest.mark.parametrize("data", [b"", TEXT], ids=["empty", "text"])
     def test_output_is_limited(self, data: bytes) -> None:

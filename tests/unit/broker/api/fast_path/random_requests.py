@@ -58,7 +58,7 @@ class Requests:
             self._next[key] = (producer_id + 2, 0) if draw.random() < 0.1 else (producer_id, sequence + count)
             fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
         if self.seldom(0.1, 0.1):
-            fields["compression"] = draw.choice((1, 3, 4))
+            fields["compression"] = draw.choice((1, 2, 3, 4))
         batch = bytearray(build_batch(records, **fields))
         if self.seldom(0.03, 0.002):
             batch[draw.randrange(len(batch))] ^= 1 << draw.randrange(8)
