@@ -81,6 +81,7 @@ class ProcessStoreClient:
         self._executor = environment.executor.lane("store-process")
         self._idle_s = idle_s
         self._slots = lane_slots()
+        self._taken_slots = 0
         self._job_ids = itertools.count()
         self._results: dict[int, asyncio.Future[Any]] = {}
         self._process: subprocess.Popen[bytes] | None = None
@@ -97,15 +98,16 @@ class ProcessStoreClient:
     async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         slots, job_id = self._slots[lane], next(self._job_ids)
         await slots.acquire()
+        self._taken_slots += 1
         try:
             channel = await self._connect()
             channel.send((job_id, lane.value, location, job), files)
         except BaseException:
-            slots.release()
+            self._release(slots)
             raise
         result = self._results[job_id] = asyncio.get_running_loop().create_future()
         # The slot stays taken until the job ends, even if its caller is cancelled.
-        result.add_done_callback(lambda _: slots.release())
+        result.add_done_callback(lambda _: self._release(slots))
         await self._wait(channel, job_id, result)
         outcome = result.result()
         if isinstance(outcome, StoreError):
@@ -153,7 +155,11 @@ class ProcessStoreClient:
 
     def _receive(self, job_id: int, outcome: object) -> None:
         self._results.pop(job_id).set_result(outcome)
-        if not self._results:
+
+    def _release(self, slots: asyncio.Semaphore) -> None:
+        slots.release()
+        self._taken_slots -= 1
+        if self._channel is not None and not self._taken_slots:
             self._restart_idle_timer()
 
     def _restart_idle_timer(self) -> None:
@@ -162,7 +168,7 @@ class ProcessStoreClient:
         self._idle_timer = asyncio.get_running_loop().call_later(self._idle_s, self._stop_if_idle)
 
     def _stop_if_idle(self) -> None:
-        if not self._results:
+        if not self._taken_slots:
             self._stop()
 
     def _stop(self) -> None:
