@@ -24,13 +24,13 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from bench.in_process import Turns, created_topic, started_node
-from broker.coordinator.groups.offset_records import offset_record
-from broker.coordinator.groups.offsets import OffsetAndMetadata
+from broker.coordinator.groups.offset_records import OFFSET_COMMIT_VALUE_VERSION
+from broker.coordinator.runtime.batches import batches_of
 from broker.coordinator.runtime.shard import TransactionContext
-from broker.coordinator.runtime.shard_context import batches_of
 from broker.coordinator.transactions.transaction import Transaction, TransactionState
 from broker.coordinator.transactions.transaction_shard import record_of
 from broker.node.node import Node
+from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.records.builder import build_end_transaction_marker
@@ -54,20 +54,24 @@ def batch(record: CoordinatorRecord, now_ms: int, transaction: TransactionContex
     return data
 
 
+def offset_record(number: int, now_ms: int) -> CoordinatorRecord:
+    key = OffsetCommitKey(group=f"consumer-group-{number:05}", topic=USED_IN, partition=0)
+    return CoordinatorRecord(
+        key, OffsetCommitValue(offset=number, commit_timestamp=now_ms), OFFSET_COMMIT_VALUE_VERSION
+    )
+
+
 def commits(groups: int) -> Iterator[bytes]:
     now_ms = int(time.time() * 1000)
     for number in range(groups):
-        offset = OffsetAndMetadata(number, commit_timestamp_ms=now_ms)
-        yield batch(offset_record(f"consumer-group-{number:05}", USED_IN, 0, offset), now_ms)
+        yield batch(offset_record(number, now_ms), now_ms)
 
 
 def commits_in_transactions(groups: int) -> Iterator[bytes]:
     now_ms = int(time.time() * 1000)
     marker = EndTransactionMarker(True, coordinator_epoch=0)
     for number in range(groups):
-        offset = OffsetAndMetadata(number, commit_timestamp_ms=now_ms)
-        record = offset_record(f"consumer-group-{number:05}", USED_IN, 0, offset)
-        yield batch(record, now_ms, TransactionContext(number, 0))
+        yield batch(offset_record(number, now_ms), now_ms, TransactionContext(number, 0))
         yield build_end_transaction_marker(marker, timestamp=now_ms, producer_id=number, producer_epoch=0)
 
 

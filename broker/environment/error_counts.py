@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any
 
 from protocol.compiler import resolve
@@ -21,6 +22,7 @@ CountErrors = Callable[[Any, ErrorCounts], None]
 """Adds the error codes of a response to the counts."""
 
 
+@cache
 def error_counting(response_class: type[Message]) -> CountErrors:
     lines = ["def count(response, counts):", *_lines(response_class, "response", 1), " pass"]
     namespace: dict[str, CountErrors] = {}

@@ -26,6 +26,12 @@ class EncodedResponse(NamedTuple):
     """How often the response has each error code."""
 
 
+def encode_response(response: Message, version: int) -> EncodedResponse:
+    errors: ErrorCounts = defaultdict(int)
+    error_counting(type(response))(response, errors)
+    return EncodedResponse(encode(response, version), errors)
+
+
 class LongResponse:
     """A response with a long array. It is made of parts: each is a response with some of the elements. The other fields
     are the same in all."""

@@ -3,6 +3,7 @@ internal topic and to order responses."""
 
 from __future__ import annotations
 
+from functools import lru_cache
 from operator import mul
 from typing import Final
 
@@ -13,13 +14,13 @@ SHARE_STATE_TOPIC: Final = "__share_group_state"
 _INT32_MIN: Final = -(2**31)
 _POWERS_OF_31: Final = tuple(pow(31, exponent, 2**32) for exponent in range(320))
 _FIBONACCI: Final = 0x9E3779B97F4A7C15
+_CACHED_LENGTH_MAX: Final = 256
 
 
 def java_string_hash(text: str) -> int:
     """Returns String.hashCode, a signed 32-bit number that is made of UTF-16 code units."""
     value = 0
     if text.isascii() and len(text) <= len(_POWERS_OF_31):
-        # The fast path. Every acknowledgement of a share group needs a hash.
         value = sum(map(mul, text.encode()[::-1], _POWERS_OF_31)) & 0xFFFFFFFF
     else:
         data = text.encode("utf-16-be", "surrogatepass")
@@ -28,10 +29,14 @@ def java_string_hash(text: str) -> int:
     return value - 2**32 if value >= 2**31 else value
 
 
+_cached_hash: Final = lru_cache(maxsize=2048)(java_string_hash)
+"""Every request to a coordinator needs the hash of its id."""
+
+
 def partition_for(key: str, partitions: int) -> int:
     """Returns the partition of a key. It uses the absolute value of the hash, which differs from its low 31 bits if the
     hash is negative."""
-    value = java_string_hash(key)
+    value = _cached_hash(key) if len(key) <= _CACHED_LENGTH_MAX else java_string_hash(key)
     return 0 if value == _INT32_MIN else abs(value) % partitions
 
 

@@ -288,29 +288,27 @@ static int put_record_field(Writer *record, Writer *scratch, PyObject *tables, P
 }
 
 PyDoc_STRVAR(encode_records_doc,
-             "encode_records(record_table, tables, records) -> bytes | None\n\n"
-             "Returns the uncompressed payload of a batch of coordinator records that have one timestamp.\n"
-             "`tables` maps a class and then a version to a table, and `record_table` describes CoordinatorRecord.");
+             "encode_records(tables, records) -> bytes | None\n\n"
+             "Returns the uncompressed payload of a batch whose records have the same timestamp. Each record is a\n"
+             "tuple of key, value and value version. `tables` maps a class and then a version to a table.");
 
-static PyObject *encode_records(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+static PyObject *encode_records(PyObject *module, PyObject *arguments)
 {
     (void)module;
-    const Table *layout = table_argument(arguments, count, 3);
-    if (layout == NULL)
+    PyObject *tables, *sequence;
+    if (!PyArg_UnpackTuple(arguments, "encode_records", 2, 2, &tables, &sequence))
         return NULL;
-    PyObject *tables = arguments[1], *records = PySequence_Tuple(arguments[2]), *zero = PyLong_FromLong(0);
+    PyObject *records = PySequence_Tuple(sequence), *zero = PyLong_FromLong(0);
     Writer batch = {.bytes_max = INT32_MAX}, record = batch, scratch = batch;
-    int is_good = records != NULL && layout->count == 3;
+    int is_good = records != NULL;
     for (Py_ssize_t i = 0; is_good && i < PyTuple_Size(records); i++) {
-        PyObject *item = PyTuple_GetItem(records, i), *fields[3]; /* The key, the value and its version. */
-        is_good = Py_IS_TYPE(item, layout->cls);
-        for (int j = 0; is_good && j < 3; j++)
-            is_good = (fields[j] = *slot_of(item, &layout->fields[j])) != NULL;
+        PyObject *item = PyTuple_GetItem(records, i), *version = PyTuple_GetItem(item, 2);
         record.out.used = 0;
         /* The attributes and the timestamp delta, the offset delta, the key, the value, and the number of headers. */
-        is_good = is_good && put_number(&record, 2, 0) && put_unsigned(&record, 2 * (uint64_t)i) &&
-                  put_record_field(&record, &scratch, tables, fields[0], zero, 1) &&
-                  put_record_field(&record, &scratch, tables, fields[1], fields[2], 0) && put_number(&record, 1, 0) &&
+        is_good = version != NULL && put_number(&record, 2, 0) && put_unsigned(&record, 2 * (uint64_t)i) &&
+                  put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 0), zero, 1) &&
+                  put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 1), version, 0) &&
+                  put_number(&record, 1, 0) &&
                   put_unsigned(&batch, 2 * record.out.used) && put_raw(&batch, record.out.start, record.out.used);
     }
     Py_XDECREF(records);

@@ -18,7 +18,6 @@ import tempfile
 import time
 from array import array
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import cache
 from importlib.machinery import ExtensionFileLoader
 from importlib.util import module_from_spec, spec_from_loader
@@ -38,7 +37,7 @@ from protocol.records.compression import CompressionType, compress, decompress_w
 from protocol.records.record import Record, decode_records_pure
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
 from protocol.schema import decode_prefix, encode, encoder_of
-from protocol.tables import Row, build_table
+from protocol.tables import build_table
 from tests.support.messages import message_versions, random_message, structs_in
 from tests.support.wire import frame
 from tools.build_native import TARGET, build_native
@@ -201,16 +200,8 @@ def read_message(native: Any, data: array[int]) -> None:
     assert found[1] == end and native.encode_message(table, found[0], 2**20) == expected
     response = native.encode_response(table, found[0], 1, False, len(data))
     assert response is None or b"".join(response[0])[8:] == expected
-    layout = native.new_table(Entry, 0, False, tuple(Row(name) for name in Entry.__slots__))
-    records = [Entry(found[0], found[0], version), Entry(found[0], None, 0)]
-    assert native.encode_records(layout, {cls: {0: table, version: table}}, records).count(expected) >= 3
-
-
-@dataclass(slots=True)
-class Entry:
-    key: Any
-    value: Any
-    value_version: int
+    records = [(found[0], found[0], version), (found[0], None, 0)]
+    assert native.encode_records({cls: {0: table, version: table}}, records).count(expected) >= 3
 
 
 generated_decoder = cache(compile_decoder)

@@ -78,7 +78,7 @@ def _pending_offsets_shown() -> AbstractContextManager[Any]:
 
     def wrong(store: OffsetStore, producer_id: int, *offset: Any) -> None:
         right(store, producer_id, *offset)
-        store.replay(*offset)
+        store.committed.put(*offset)
 
     return patch.object(OffsetStore, "replay_pending", wrong)
 

@@ -9,6 +9,7 @@ if it has reached another.
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final
 
 from broker.api.handlers.context import AnyContext, NodeServices
@@ -35,11 +36,7 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     finalized = node.metadata.finalized_features()
     return ApiVersionsResponse(
-        api_keys=[
-            ApiVersionsResponse.ApiVersion(api_key=key, min_version=lowest, max_version=highest)
-            for key, lowest, highest in node.apis
-            if key not in _TELEMETRY or getattr(node, "telemetry", None) is not None
-        ],
+        api_keys=list(_api_keys(node.apis, getattr(node, "telemetry", None) is not None)),
         supported_features=[
             ApiVersionsResponse.SupportedFeatureKey(name=name, min_version=levels.min, max_version=levels.max)
             for name, levels in supported_features().items()
@@ -50,6 +47,17 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
             for name, level in finalized.levels.items()
         ],
         finalized_features_epoch=finalized.epoch,
+    )
+
+
+@lru_cache(maxsize=4)
+def _api_keys(
+    served: tuple[tuple[int, int, int], ...], has_telemetry: bool
+) -> tuple[ApiVersionsResponse.ApiVersion, ...]:
+    return tuple(
+        ApiVersionsResponse.ApiVersion(api_key=key, min_version=lowest, max_version=highest)
+        for key, lowest, highest in served
+        if has_telemetry or key not in _TELEMETRY
     )
 
 

@@ -5,13 +5,14 @@ Only offsets of existing partitions reach the coordinator.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from itertools import chain
 from typing import TypeVar
 
 from msgspec.structs import replace
 
 from broker.api.handlers.context import RequestContext
+from broker.metadata.image import TopicsImage
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -31,13 +32,14 @@ def split_committable(
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
     """Splits topics into committable ones, with their names resolved, and error results for the rest."""
     image = context.node.metadata.image.topics
-    found = [image.by_id.get(topic.topic_id) if by_id else image.by_name.get(topic.name) for topic in topics]
-    # An unknown topic id has no name to authorize.
-    names = [topic.name if known is None else known.name for topic, known in zip(topics, found, strict=True)]
-    hidden = context.refused(Operation.READ, ResourceType.TOPIC, filter(None, names) if by_id else names, str)
+    hidden: Container[str] = ()
+    if context.node.authorizer is not None:
+        hidden = context.refused(Operation.READ, ResourceType.TOPIC, _names(topics, image, by_id=by_id), str)
     accepted: list[Topic] = []
     refused: list[tuple[Topic, ErrorCode]] = []
-    for topic, known, name in zip(topics, found, names, strict=True):
+    for topic in topics:
+        known = image.by_id.get(topic.topic_id) if by_id else image.by_name.get(topic.name)
+        name = topic.name if known is None else known.name
         if name in hidden:
             refused.append((topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         elif known is None:
@@ -50,6 +52,13 @@ def split_committable(
                 missing = [each for each in topic.partitions if each.partition_index not in known.partitions]
                 refused.append((replace(topic, name=name, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     return accepted, refused
+
+
+def _names(topics: Sequence[Topic], image: TopicsImage, *, by_id: bool) -> list[str]:
+    if not by_id:
+        return [topic.name for topic in topics]
+    # An unknown topic id has no name to authorize.
+    return [image.by_id[topic.topic_id].name for topic in topics if topic.topic_id in image.by_id]
 
 
 def merge_results(refused: Sequence[TopicResult], committed: Sequence[TopicResult]) -> list[TopicResult]:

@@ -25,6 +25,7 @@ from typing import Final, NamedTuple
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.time_slicing import slices
+from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS
 from protocol.acls import Operation, ResourceType
@@ -105,24 +106,57 @@ class _OffsetResults:
         self.searches: list[_Search] = []
         self._refused = refused
         self._context = context
-        self._counts = Counter(
-            (topic.name, requested.partition_index) for topic in request.topics for requested in topic.partitions
-        )
+        self._duplicates = _find_duplicates(request)
+        """The partitions that are requested more than once, and whether each has its result already."""
 
     def add(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> None:
         if topic.name in self._refused:
             self._refuse(topic)
             return
-        counts, version = self._counts, self._context.api_version
+        responses = self._end_offsets(topic) or self._look_up_all(topic)
+        if responses:
+            self.response.topics.append(
+                ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=responses)
+            )
+
+    def _end_offsets(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> list[PartitionResult] | None:
+        """The fast path, for a client that asks only for latest offsets. Returns None if any partition has an error."""
+        request, find, name = self.request, self._context.node.replicas.find, topic.name
+        if self._duplicates or request.replica_id != CONSUMER_ID or self._context.api_version < LEADER_EPOCH_VERSION:
+            return None
+        is_committed = request.isolation_level == READ_COMMITTED
         responses = []
         for requested in topic.partitions:
-            if counts[topic.name, requested.partition_index] == 0:
-                continue  # a duplicate: its first occurrence has the result
+            replica = find(name, requested.partition_index)
+            if replica is None or requested.timestamp != LATEST:
+                return None
+            state, offset = replica.state, replica.log.high_watermark
+            epoch, epoch_start = state.leader_epoch, state.leader_epoch_start_offset
+            if (
+                not state.is_leader
+                or (requested.current_leader_epoch != NO_EPOCH and requested.current_leader_epoch != epoch)
+                or (epoch_start is not None and epoch_start > offset)
+            ):
+                return None
+            if is_committed:
+                offset = replica.log.last_stable_offset
+            responses.append(
+                PartitionResult(partition_index=requested.partition_index, offset=offset, leader_epoch=epoch)
+            )
+        return responses
+
+    def _look_up_all(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> list[PartitionResult]:
+        duplicates, version = self._duplicates, self._context.api_version
+        responses = []
+        for requested in topic.partitions:
+            key = topic.name, requested.partition_index
+            if duplicates.get(key):
+                continue
             response = PartitionResult(partition_index=requested.partition_index)
             responses.append(response)
             try:
-                if counts[topic.name, requested.partition_index] > 1:
-                    counts[topic.name, requested.partition_index] = 0
+                if key in duplicates:
+                    duplicates[key] = True
                     raise ApiError(ErrorCode.INVALID_REQUEST)
                 if requested.timestamp < 0 and version < _SINCE_VERSION.get(requested.timestamp, version + 1):
                     raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
@@ -132,10 +166,7 @@ class _OffsetResults:
                     self.searches.append(search)
             except ApiError as error:
                 response.error_code = _code(error.code, version)
-        if responses:
-            self.response.topics.append(
-                ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=responses)
-            )
+        return responses
 
     def _refuse(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> None:
         code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
@@ -144,6 +175,19 @@ class _OffsetResults:
             for requested in topic.partitions
         ]
         self.response.topics.append(ListOffsetsResponse.ListOffsetsTopicResponse(name=topic.name, partitions=responses))
+
+
+def _find_duplicates(request: ListOffsetsRequest) -> dict[tuple[str, int], bool]:
+    indexes: dict[str, list[int]] = {}
+    for topic in request.topics:
+        indexes.setdefault(topic.name, []).extend([requested.partition_index for requested in topic.partitions])
+    return {
+        (name, index): False
+        for name, found in indexes.items()
+        if len(set(found)) < len(found)
+        for index, count in Counter(found).items()
+        if count > 1
+    }
 
 
 def _look_up(

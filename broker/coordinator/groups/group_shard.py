@@ -17,7 +17,7 @@ from broker.coordinator.groups.classic.classic_groups import ClassicGroups
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.expiry import DeletedTopics, OffsetExpiry
-from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, GroupType, LazyGroupManager
+from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, LazyGroupManager
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
@@ -37,7 +37,7 @@ from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.list_groups import ListGroupsResponse
-from protocol.schema import Buffer, Message
+from protocol.schema import Buffer
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.consumer.classic_members import ClassicMembers
@@ -114,36 +114,43 @@ class GroupShard:
         return group_id
 
     def replay(self, offset: int, timestamp_ms: int, producer_id: int, record: CoordinatorRecord) -> None:
-        key, value = record.key, record.value
-        self._end_offset = max(self._end_offset, offset + 1)
-        if isinstance(key, OffsetCommitKey | LegacyOffsetCommitKey):
-            self._replay_offset(offset, producer_id, key, value)
-        else:
+        key, value, _ = record
+        if offset >= self._end_offset:
+            self._end_offset = offset + 1
+        if type(key) is not OffsetCommitKey and type(key) is not LegacyOffsetCommitKey:
             self.groups.replay(self.entity_of(record), key, value, timestamp_ms)
-
-    def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:
-        return self.store.replay_end_transaction(producer_id, is_commit)
-
-    def _replay_offset(
-        self, offset: int, producer_id: int, key: OffsetCommitKey | LegacyOffsetCommitKey, value: Message | None
-    ) -> None:
-        group_id, topic, partition = key.group, key.topic, key.partition
-        if value is None:
-            self.store.replay_tombstone(group_id, topic, partition)
             return
-        if isinstance(value, LegacyOffsetCommitValue):
+        # Most records are offsets, so they are replayed without a further call.
+        group_id = key.group
+        if value is None:
+            self.store.replay_tombstone(group_id, key.topic, key.partition)
+            return
+        if type(value) is not OffsetCommitValue:
+            assert isinstance(value, LegacyOffsetCommitValue)
             value = OffsetCommitValue(
                 offset=value.offset, metadata=value.metadata, commit_timestamp=value.commit_timestamp
             )
-        assert isinstance(value, OffsetCommitValue)
-        group = self.groups.get(group_id)
-        if group is None or group.kind is GroupType.CLASSIC:
+        classic = self.classic.groups.get(group_id)
+        if classic is not None:
+            classic.is_replayed = True
+        elif group_id not in self.consumer.groups and self.groups.get(group_id) is None:
             self.classic.replay_simple(group_id)
-        committed = OffsetAndMetadata.of_record(offset, value)
+        committed = OffsetAndMetadata(
+            value.offset,
+            value.leader_epoch,
+            value.metadata,
+            value.commit_timestamp,
+            value.expire_timestamp,
+            value.topic_id,
+            offset,
+        )
         if producer_id == NO_PRODUCER_ID:
-            self.store.replay(group_id, topic, partition, committed)
+            self.store.committed.put(group_id, key.topic, key.partition, committed)
         else:
-            self.store.replay_pending(producer_id, group_id, topic, partition, committed)
+            self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
+
+    def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:
+        return self.store.replay_end_transaction(producer_id, is_commit)
 
     def hard_state(self) -> dict[str, object]:
         """Returns everything that the log says, in a form that can be compared."""

@@ -9,25 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetStore
-from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetStore
+from protocol.coordinator.group import OffsetCommitKey
 from protocol.coordinator.serde import CoordinatorRecord
 
 OFFSET_COMMIT_VALUE_VERSION: Final = 3
 OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY: Final = 1
 
 
-def offset_record(group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> CoordinatorRecord:
-    value = OffsetCommitValue(
-        offset=offset.committed_offset,
-        leader_epoch=offset.leader_epoch,
-        metadata=offset.metadata,
-        commit_timestamp=offset.commit_timestamp_ms,
-        expire_timestamp=offset.expire_timestamp_ms,
-    )
-    has_expiry = offset.expire_timestamp_ms != -1
-    version = OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY if has_expiry else OFFSET_COMMIT_VALUE_VERSION
-    return CoordinatorRecord(OffsetCommitKey(group=group_id, topic=topic, partition=partition), value, version)
+def value_version(expire_timestamp_ms: int) -> int:
+    return OFFSET_COMMIT_VALUE_VERSION if expire_timestamp_ms == NO_EXPIRY else OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY
 
 
 def offset_tombstone(group_id: str, topic: str, partition: int) -> CoordinatorRecord:

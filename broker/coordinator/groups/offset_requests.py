@@ -7,14 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import ClientInfo, Groups, MemberIdentity
-from broker.coordinator.groups.offset_records import offset_record, offset_tombstone
+from broker.coordinator.groups.offset_records import offset_tombstone, value_version
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_same_topic
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult
+from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
@@ -26,6 +27,12 @@ from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffse
 GROUP_ID_NOT_FOUND_VERSION: Final = 9
 DEFAULT_RETENTION_TIME: Final = -1
 INVALID_OFFSET: Final = -1
+
+CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic | TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
+CommitResult = OffsetCommitResponse.OffsetCommitResponsePartition
+TxnCommitResult = TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+FetchResult = OffsetFetchResponse.OffsetFetchResponsePartitions
+R = TypeVar("R", CommitResult, TxnCommitResult)
 
 
 @dataclass(eq=False, repr=False)
@@ -48,14 +55,7 @@ class OffsetRequests:
         records: list[CoordinatorRecord] = []
         topics = []
         for topic in request.topics:
-            partitions = []
-            for partition in topic.partitions:
-                error = self._record(records, request.group_id, topic.name, partition, now_ms, expiry_ms)
-                partitions.append(
-                    OffsetCommitResponse.OffsetCommitResponsePartition(
-                        partition_index=partition.partition_index, error_code=error
-                    )
-                )
+            partitions = self._add_records(records, request.group_id, topic, CommitResult, now_ms, expiry_ms)
             topics.append(
                 OffsetCommitResponse.OffsetCommitResponseTopic(
                     name=topic.name, topic_id=topic.topic_id, partitions=partitions
@@ -64,25 +64,35 @@ class OffsetRequests:
         self._counters.offset_commits += len(records)
         return CoordinatorResult(OffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
 
-    def _record(
+    def _add_records(
         self,
         records: list[CoordinatorRecord],
         group_id: str,
-        topic: str,
-        partition: OffsetCommitRequest.OffsetCommitRequestPartition
-        | TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition,
+        topic: CommittedTopic,
+        result_class: type[R],
         now_ms: int,
         expiry_ms: int = NO_EXPIRY,
-    ) -> ErrorCode:
-        """Adds the record of an offset, if that may be stored."""
-        metadata = partition.committed_metadata or ""
-        if partition.committed_metadata is not None and len(metadata) > self._settings.offset_metadata_length_max:
-            return ErrorCode.OFFSET_METADATA_TOO_LARGE
-        offset = OffsetAndMetadata(
-            partition.committed_offset, partition.committed_leader_epoch, metadata, now_ms, expiry_ms
-        )
-        records.append(offset_record(group_id, topic, partition.partition_index, offset))
-        return ErrorCode.NONE
+    ) -> list[R]:
+        """Adds a record for each offset of the topic that may be stored, and returns the results of all."""
+        name, length_max, version = topic.name, self._settings.offset_metadata_length_max, value_version(expiry_ms)
+        results = []
+        for partition in topic.partitions:
+            index, metadata = partition.partition_index, partition.committed_metadata
+            if metadata is not None and len(metadata) > length_max:
+                results.append(result_class(partition_index=index, error_code=ErrorCode.OFFSET_METADATA_TOO_LARGE))
+                continue
+            value = OffsetCommitValue(
+                offset=partition.committed_offset,
+                leader_epoch=partition.committed_leader_epoch,
+                metadata=metadata or "",
+                commit_timestamp=now_ms,
+                expire_timestamp=expiry_ms,
+            )
+            records.append(
+                CoordinatorRecord(OffsetCommitKey(group=group_id, topic=name, partition=index), value, version)
+            )
+            results.append(result_class(partition_index=index))
+        return results
 
     def _check_commit(self, client: ClientInfo, request: OffsetCommitRequest) -> None:
         """Checks whether the sender may commit. A non-member may do so only if the group is empty."""
@@ -105,14 +115,7 @@ class OffsetRequests:
         records: list[CoordinatorRecord] = []
         topics = []
         for topic in request.topics:
-            partitions = []
-            for partition in topic.partitions:
-                error = self._record(records, request.group_id, topic.name, partition, now_ms)
-                partitions.append(
-                    TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition(
-                        partition_index=partition.partition_index, error_code=error
-                    )
-                )
+            partitions = self._add_records(records, request.group_id, topic, TxnCommitResult, now_ms)
             topics.append(
                 TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic(
                     name=topic.name, topic_id=topic.topic_id, partitions=partitions
@@ -186,9 +189,7 @@ class OffsetRequests:
         return has_committed or self._store.has_pending(group_id, topic, partition)
 
 
-def _partitions(
-    topics: Iterable[OffsetCommitRequest.OffsetCommitRequestTopic | TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic],
-) -> Iterator[TopicPartition]:
+def _partitions(topics: Iterable[CommittedTopic]) -> Iterator[TopicPartition]:
     for topic in topics:
         for partition in topic.partitions:
             yield TopicPartition(topic.name, partition.partition_index)
@@ -204,12 +205,12 @@ def _fetched_topic(
     partitions = []
     for index in indexes:
         offset = offsets.get(index)
-        if (name, index) in unstable:
+        if unstable and (name, index) in unstable:
             partition = _no_offset(index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-        elif offset is None or not is_same_topic(offset.topic_id, topic_id):
+        elif offset is None or (topic_id != ZERO_UUID and not is_same_topic(offset.topic_id, topic_id)):
             partition = _no_offset(index, ErrorCode.NONE)
         else:
-            partition = OffsetFetchResponse.OffsetFetchResponsePartitions(
+            partition = FetchResult(
                 partition_index=index,
                 committed_offset=offset.committed_offset,
                 committed_leader_epoch=offset.leader_epoch,
@@ -219,8 +220,8 @@ def _fetched_topic(
     return OffsetFetchResponse.OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=partitions)
 
 
-def _no_offset(index: int, error: ErrorCode) -> OffsetFetchResponse.OffsetFetchResponsePartitions:
-    return OffsetFetchResponse.OffsetFetchResponsePartitions(
+def _no_offset(index: int, error: ErrorCode) -> FetchResult:
+    return FetchResult(
         partition_index=index,
         committed_offset=INVALID_OFFSET,
         committed_leader_epoch=-1,

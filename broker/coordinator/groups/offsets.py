@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from protocol.coordinator.group import OffsetCommitValue
 from protocol.ids import ZERO_UUID, Uuid
 
 NO_EXPIRY = -1
@@ -32,18 +31,6 @@ class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
     expire_timestamp_ms: int = NO_EXPIRY
     topic_id: Uuid = ZERO_UUID
     record_offset: int = -1
-
-    @classmethod
-    def of_record(cls, record_offset: int, value: OffsetCommitValue) -> OffsetAndMetadata:
-        return cls(
-            value.offset,
-            value.leader_epoch,
-            value.metadata,
-            value.commit_timestamp,
-            value.expire_timestamp,
-            value.topic_id,
-            record_offset,
-        )
 
 
 class OffsetKey(NamedTuple):
@@ -69,8 +56,12 @@ class Offsets:
         return None if partitions is None else partitions.get(partition)
 
     def put(self, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> None:
-        partitions = self.by_group.setdefault(group_id, {}).setdefault(topic, {})
-        self.count += partition not in partitions
+        try:
+            partitions = self.by_group[group_id][topic]
+        except KeyError:
+            partitions = self.by_group.setdefault(group_id, {})[topic] = {}
+        if partition not in partitions:
+            self.count += 1
         partitions[partition] = offset
 
     def remove(self, group_id: str, topic: str, partition: int) -> None:
@@ -132,9 +123,6 @@ class OffsetStore:
             offset = offsets.get(group_id, topic, partition)
             if offset is not None:
                 yield offset
-
-    def replay(self, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> None:
-        self.committed.put(group_id, topic, partition, offset)
 
     def replay_pending(
         self, producer_id: int, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from broker.coordinator.groups.settings import StreamsSettings, Timings
-from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
+from broker.metadata.image import MetadataImage, ResourceType
 from config.dynamic import ConfigLayers
 
 T = TypeVar("T")
+
+_GROUP: Final = ResourceType.GROUP
 
 
 class GroupTimings:
@@ -30,7 +32,8 @@ class GroupTimings:
 
     def _of(self, group_id: str, make: Callable[[ConfigLayers, Mapping[str, str]], T]) -> T:
         layers = self._layers()
-        overrides = self._image().configs.of(ConfigResource(ResourceType.GROUP, group_id))
+        # A plain tuple equals the ConfigResource, and is much cheaper to create for every heartbeat.
+        overrides = self._image().configs.resources.get((_GROUP, group_id))  # type: ignore[call-overload]
         if overrides:
             return make(layers, overrides)
         known = self._defaults.get(make)

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import Final, Generic, TypeVar, cast
+from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
@@ -207,13 +207,21 @@ class Coordinator(Generic[S]):
         error_for_client: Callable[[ErrorCode], ErrorCode],
         transaction: TransactionContext | None = None,
     ) -> ResultOrFuture[T]:
-        deferred: Deferred[T] = Deferred()
+        results: list[T] = []
+        future: asyncio.Future[T] | None = None
 
-        def complete(error: ErrorCode, reply: T | None) -> None:
-            deferred.give(failed(error_for_client(error)) if error else cast(T, reply))
+        def complete(error: ErrorCode, reply: Any) -> None:
+            result: T = failed(error_for_client(error)) if error else reply
+            if future is None:
+                results.append(result)
+            elif not future.done():
+                future.set_result(result)
 
         self.runtime.perform(partition, name, operation, complete, transaction)
-        return result_or_future(deferred)
+        if results:
+            return results[0]
+        future = asyncio.get_running_loop().create_future()
+        return future
 
     async def _list_from_shards(
         self,

@@ -23,13 +23,14 @@ def result_or_future(result: Deferred[T]) -> ResultOrFuture[T]:
 
 def gather_results(outcomes: Sequence[ResultOrFuture[T]]) -> ResultOrFuture[list[T]]:
     """Returns all responses as one, in their order. It is a value if none of them is a future."""
+    for outcome in outcomes:
+        if isinstance(outcome, asyncio.Future):
+            return asyncio.get_running_loop().create_task(_gather(outcomes))
+    return cast("list[T]", list(outcomes))
 
-    async def gather() -> list[T]:
-        return [await outcome if isinstance(outcome, asyncio.Future) else outcome for outcome in outcomes]
 
-    if any(isinstance(outcome, asyncio.Future) for outcome in outcomes):
-        return asyncio.get_running_loop().create_task(gather())
-    return list(cast(Sequence[T], outcomes))
+async def _gather(outcomes: Sequence[ResultOrFuture[T]]) -> list[T]:
+    return [await outcome if isinstance(outcome, asyncio.Future) else outcome for outcome in outcomes]
 
 
 async def query_in_batches(

@@ -61,7 +61,9 @@ class ConsumerRebalancer:
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
         """Returns the member in its next state. The records of all that has changed go to `new`."""
-        before, after, _ = change
+        before, after, present = change
+        if present is before and after == before and self._is_up_to_date(group, after):
+            return after  # The fast path, for nearly all heartbeats.
         has_new_subscription = change.has_new_topics or change.has_new_pattern
         if after != before:
             new.append(records.member_record(group.group_id, after))
@@ -82,6 +84,14 @@ class ConsumerRebalancer:
         if member != after:
             new.append(records.current_record(group.group_id, member))
         return member
+
+    def _is_up_to_date(self, group: ConsumerGroup, member: ConsumerMember) -> bool:
+        """Whether the member has its target assignment, and that is for the current epoch and topics."""
+        return (
+            group.assignment_epoch >= group.epoch
+            and member.is_reconciled_to(group.assignment_epoch)
+            and group.hash_of(group.topics, self._topics) == group.metadata_hash
+        )
 
     def _next_epoch(self, group: ConsumerGroup, change: MemberUpdate, now_ms: int, new: list[CoordinatorRecord]) -> int:
         """Begins the next epoch if the subscriptions, the wanted assignor or the topics have changed. For a pattern

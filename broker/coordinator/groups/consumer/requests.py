@@ -66,13 +66,12 @@ class ConsumerRequests:
 def _validation_error(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | None:
     epoch = request.member_epoch
     needs_id = api_version >= MEMBER_ID_VERSION or epoch not in (JOINING_EPOCH, STATIC_LEAVING_EPOCH)
-    given = {
-        "MemberId": request.member_id if needs_id else None,
-        "GroupId": request.group_id,
-        "InstanceId": request.instance_id,
-        "RackId": request.rack_id,
-    }
-    for name, text in given.items():
+    for name, text in (
+        ("MemberId", request.member_id if needs_id else None),
+        ("GroupId", request.group_id),
+        ("InstanceId", request.instance_id),
+        ("RackId", request.rack_id),
+    ):
         if text is not None and not text.strip():
             return f"{name} can't be empty."
     if epoch < STATIC_LEAVING_EPOCH:

@@ -1,0 +1,72 @@
+"""Encodes the records of a coordinator operation as record batches."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, TypeAlias
+
+from broker.coordinator.runtime.shard import TransactionContext
+from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
+from protocol.records.batch import HEADER_BYTES, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+from protocol.records.builder import COVERED, RecordsBuilder, seal
+from protocol.records.native import native
+from protocol.schema import TABLES
+
+RECORD_OVERHEAD_BYTES: Final = 21  # a record's length, attributes, deltas and counts at their widest
+BASE_SEQUENCE: Final = 0  # Kafka's coordinators write this with and without a producer id.
+
+Batch: TypeAlias = tuple[Sequence[CoordinatorRecord], bytes]
+
+
+def batches_of(
+    records: Sequence[CoordinatorRecord],
+    now_ms: int,
+    compression: int,
+    size_max: int | None,
+    transaction: TransactionContext | None = None,
+) -> Iterable[Batch]:
+    """Returns the records in batches, each with its part of `records`. No batch is larger than `size_max` before
+    compression, unless it has a single record that is. Iterating may raise EncodeError."""
+    # The fast path: one uncompressed batch outside a transaction. The first record of each type builds its table below.
+    if native is not None and not compression and transaction is None and (count := len(records)):
+        payload = native.encode_records(TABLES, records)
+        if payload is not None and (
+            size_max is None or HEADER_BYTES + len(payload) + count * RECORD_OVERHEAD_BYTES <= size_max
+        ):
+            header = COVERED.pack(0, count - 1, now_ms, now_ms, NO_PRODUCER_ID, NO_PRODUCER_EPOCH, BASE_SEQUENCE, count)
+            return ((records, seal(0, NO_PARTITION_LEADER_EPOCH, header, payload) + header + payload),)
+    return build_batches(records, now_ms, compression, size_max, transaction)
+
+
+def build_batches(
+    records: Sequence[CoordinatorRecord],
+    now_ms: int,
+    compression: int,
+    size_max: int | None,
+    transaction: TransactionContext | None,
+) -> Iterator[Batch]:
+    """The general path of `batches_of`."""
+
+    def new_builder() -> RecordsBuilder:
+        return RecordsBuilder(
+            0,
+            compression=compression,
+            producer_id=NO_PRODUCER_ID if transaction is None else transaction.producer_id,
+            producer_epoch=NO_PRODUCER_EPOCH if transaction is None else transaction.producer_epoch,
+            base_sequence=BASE_SEQUENCE,
+            is_transactional=transaction is not None,
+        )
+
+    builder = new_builder()
+    start, size = 0, HEADER_BYTES
+    for index, record in enumerate(records):
+        key = encode_key(record.key)
+        value = None if record.value is None else encode_value(record.value, record.value_version)
+        record_size = RECORD_OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
+        if size_max is not None and index > start and size + record_size > size_max:
+            yield records[start:index], builder.build()
+            builder = new_builder()
+            start, size = index, HEADER_BYTES
+        builder.append(now_ms, key, value)
+        size += record_size
+    yield records[start:], builder.build()
