@@ -1,4 +1,4 @@
-"""The log directories of brokers and their sizes. Counterpart: `Admin.describeLogDirs`."""
+"""The log directories of brokers and their sizes. Counterparts: `Admin.describeLogDirs`, `alterReplicaLogDirs`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from client.client import Client
-from client.errors import ClientError, check
+from client.errors import ClientError, RefusedError, check
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 
@@ -21,6 +21,9 @@ class Directory(NamedTuple):
     usable_bytes: int | None
     sizes: dict[TopicPartition, int]
     """The replicas in it with their sizes."""
+    future_sizes: Mapping[TopicPartition, int] = {}
+    """The replicas that are being copied into it from another directory of the broker, with the bytes so far."""
+    is_cordoned: bool = False
 
     @property
     def is_full(self) -> bool:
@@ -62,6 +65,36 @@ def leader_sizes(
     }
 
 
+def move_to_directories(
+    client: Client, broker: int, paths: Mapping[TopicPartition, str]
+) -> dict[TopicPartition, RefusedError]:
+    """Starts to move a broker's replicas into these directories, and returns the rejected ones.
+
+    REPLICA_NOT_AVAILABLE means that the broker does not have the replica yet, and will create it in that directory.
+    """
+    from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse
+
+    request = AlterReplicaLogDirsRequest(
+        dirs=[
+            AlterReplicaLogDirsRequest.AlterReplicaLogDir(
+                path=path,
+                topics=[
+                    AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic(name=topic, partitions=numbers)
+                    for topic, numbers in by_topic(each for each in paths if paths[each] == path).items()
+                ],
+            )
+            for path in sorted(set(paths.values()))
+        ]
+    )
+    response = client.retry(lambda: client.ask(request, AlterReplicaLogDirsResponse, broker))
+    return {
+        TopicPartition(topic.topic_name, part.partition_index): RefusedError(part.error_code, operation="alter")
+        for topic in response.results
+        for part in topic.partitions
+        if part.error_code
+    }
+
+
 def _of_broker(client: Client, broker: int, request: DescribeLogDirsRequest) -> list[Directory]:
     response = client.ask(request, DescribeLogDirsResponse, broker)
     check(response.error_code, operation="describe")
@@ -72,12 +105,18 @@ def _of_broker(client: Client, broker: int, request: DescribeLogDirsRequest) -> 
             each.error_code,
             each.total_bytes if each.total_bytes >= 0 else None,
             each.usable_bytes if each.usable_bytes >= 0 else None,
-            {
-                TopicPartition(topic.name, part.partition_index): part.partition_size
-                for topic in each.topics
-                for part in topic.partitions
-                if not part.is_future_key
-            },
+            _sizes(each, is_future=False),
+            _sizes(each, is_future=True),
+            each.is_cordoned,
         )
         for each in response.results
     ]
+
+
+def _sizes(directory: DescribeLogDirsResponse.DescribeLogDirsResult, *, is_future: bool) -> dict[TopicPartition, int]:
+    return {
+        TopicPartition(topic.name, part.partition_index): part.partition_size
+        for topic in directory.topics
+        for part in topic.partitions
+        if part.is_future_key == is_future
+    }

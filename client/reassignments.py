@@ -51,11 +51,12 @@ def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignm
 
 
 def reassign(
-    client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None]
+    client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None], *, keeps_replication_factor: bool = False
 ) -> dict[TopicPartition, RefusedError]:
     """Reassigns partitions to replicas, the preferred leader first. None cancels a reassignment.
 
-    Returns the rejected ones.
+    Returns the rejected ones. With `keeps_replication_factor`, a cluster that can check it (KIP-860) also rejects a
+    change of the replication factor.
     """
     topics: dict[str, AlterPartitionReassignmentsRequest.ReassignableTopic] = {}
     for (name, number), replicas in wanted.items():
@@ -68,7 +69,12 @@ def reassign(
     request = AlterPartitionReassignmentsRequest(topics=list(topics.values()), timeout_ms=client.request_timeout_ms)
 
     def attempt() -> dict[TopicPartition, RefusedError]:
-        response = client.ask(request, AlterPartitionReassignmentsResponse, CONTROLLER)
+        request.allow_replication_factor_change = not keeps_replication_factor
+        try:
+            response = client.ask(request, AlterPartitionReassignmentsResponse, CONTROLLER)
+        except UnsupportedApiError:
+            request.allow_replication_factor_change = True
+            response = client.ask(request, AlterPartitionReassignmentsResponse, CONTROLLER)
         check(response.error_code, response.error_message, "alter")
         return {
             TopicPartition(topic.name, part.partition_index): RefusedError(part.error_code, part.error_message)

@@ -89,6 +89,8 @@ cluster can-stop 2 --wait --timeout 10m
 cluster dirs
 cluster elect
 cluster upgrade --dry-run
+cluster rebalance --dry-run
+cluster decommission 4 --throttle 100MB
 cluster reassign orders --brokers 1,2,3 --replicas 3
 cluster add-controller --command-config server.properties
 cluster remove-controller 3

@@ -2,7 +2,8 @@
 
 A broker has the rates, and a topic has the lists of throttled replicas, as PARTITION:BROKER. `barnabas cluster
 reassign` adds a marker pair that names no broker. Marked lists are removed when the reassignment ends, along with the
-rates of the brokers that they name.
+rates of the brokers that they name. If a listed broker has a user's rates, a pair that names no partition says so. It
+replaces the marker, so that an older controller, which would remove those rates, leaves the cleanup to the command.
 """
 
 from __future__ import annotations
@@ -17,6 +18,9 @@ LEADER_REPLICAS: Final = "leader.replication.throttled.replicas"
 FOLLOWER_REPLICAS: Final = "follower.replication.throttled.replicas"
 REPLICAS: Final = (LEADER_REPLICAS, FOLLOWER_REPLICAS)
 MARK: Final = "0:2147483647"
+KEEPS_RATES: Final = "2147483647:"
+"""Followed by the id of a broker."""
+DIRECTORY_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
 
 
 class ThrottledReplicas(NamedTuple):
@@ -30,10 +34,10 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def is_marked(self) -> bool:
-        return MARK in self.leaders
+        return MARK in self.leaders or any(pair.startswith(KEEPS_RATES) for pair in self.leaders)
 
     @property
     def brokers(self) -> set[int]:
-        """The listed brokers; empty if the lists apply to all."""
+        """The listed brokers whose rates belong to the lists; empty if the lists apply to all."""
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
-        return {int(broker) for broker in named if broker.isdecimal()}
+        return {int(broker) for broker in named if broker.isdecimal() and KEEPS_RATES + broker not in self.leaders}

@@ -18,6 +18,7 @@ QUICK = (
     "sql/*",
     "testing/*",
     "cluster/test_administration.py*",
+    "cluster/test_balance.py::test_a_cluster_is_balanced*",
     "cluster/test_eligible_leaders.py*",
     "cluster/test_logins.py*",
     "cluster/test_replication.py::test_leaders_are_killed_under_load*",

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from admin.backup_status import STATUS_KEYS
+from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
@@ -176,7 +177,11 @@ class SnapshotCollector:
 
     def _ask_log_dirs(self, client: Client) -> None:
         brokers = {broker.id: broker for broker in reachable(self.snapshot)}
-        found, failures = describe_log_dirs(client, brokers, ())
+        found, failures = describe_log_dirs(client, brokers)
+        sizes = largest_sizes(found)
+        for topic in self.snapshot.topics:
+            for partition in topic.partitions:
+                partition.size_bytes = sizes.get(TopicPartition(topic.name, partition.number), 0)
         for each in found:
             brokers[each.broker].log_dirs.append(
                 LogDir(
@@ -184,6 +189,7 @@ class SnapshotCollector:
                     error=name_of(each.error) if each.error else "",
                     total_bytes=-1 if each.total_bytes is None else each.total_bytes,
                     usable_bytes=-1 if each.usable_bytes is None else each.usable_bytes,
+                    is_cordoned=each.is_cordoned,
                 )
             )
         for error in failures.values():

@@ -17,7 +17,7 @@ class Severity(Enum):
     WARNING = "warning"
     """It works now, but will stop soon or at the next failure."""
     NOTE = "note"
-    """A check could not run. No problem is known."""
+    """Advice, or a check that could not run. No problem is known."""
 
 
 class Finding(NamedTuple):

@@ -59,6 +59,7 @@ class LogDir(Struct):
     """Why it is offline; empty where it is not."""
     total_bytes: int = -1
     usable_bytes: int = -1
+    is_cordoned: bool = False
 
 
 class Descriptors(Struct):
@@ -107,6 +108,8 @@ class Partition(Struct):
     isr: list[int]
     heirs: list[int] = []
     """The eligible leader replicas (ELR), if it has no leader and an empty ISR."""
+    size_bytes: int = 0
+    """The size of its largest replica, as far as brokers report it."""
 
 
 class Topic(Struct):

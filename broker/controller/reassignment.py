@@ -170,7 +170,7 @@ def ended_throttles(
         if lists.is_marked and not (there and any(each.is_reassigning for each in there.partitions.values())):
             brokers |= lists.brokers
             ended += [] if there is None else [topic.name]  # The settings of a deleted topic go with it.
-    if not brokers:
+    if not brokers and not ended:
         return []
     for resource, settings in after.configs.resources.items():
         if resource.type == ResourceType.TOPIC and resource.name not in ended:

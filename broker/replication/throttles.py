@@ -21,9 +21,7 @@ from broker.metadata.publishers import LoaderManifest
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from protocol.ids import TopicPartition
-from protocol.throttled_replicas import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
-
-MOVES_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
+from protocol.throttled_replicas import DIRECTORY_RATE, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 
 ALL: Final = None
 """Stands for all partitions of a topic."""
@@ -112,7 +110,7 @@ class ReplicationQuotas:
         )
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        for key, quota in ((LEADER_RATE, self.leader), (FOLLOWER_RATE, self.follower), (MOVES_RATE, self.moves)):
+        for key, quota in ((LEADER_RATE, self.leader), (FOLLOWER_RATE, self.follower), (DIRECTORY_RATE, self.moves)):
             text = layers.broker.get(key) or layers.cluster_default.get(key)
             quota.bound = None if text is None else float(text)
 

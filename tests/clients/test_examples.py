@@ -16,6 +16,7 @@ ELSEWHERE = (
     *(
         "acl",
         "cluster add-controller",
+        "cluster decommission",
         "cluster reassign",
         "cluster remove-controller",
         "cluster unregister",

@@ -4,7 +4,8 @@ Replicas that must move go to the brokers with the fewest. Then brokers that sti
 partition's replicas stay on different racks where possible. Finally, replica lists are reordered to balance the
 preferred leaders, which moves no data.
 
-Pure. It balances the number of replicas, not their size.
+Pure. It balances the number of replicas, not their size, and is the only planner that changes replication factors.
+`admin/balance` plans by size.
 """
 
 from __future__ import annotations
@@ -13,13 +14,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TypeAlias
 
+from admin.balance.layout import PlanError
 from protocol.ids import TopicPartition
 
 Assignment: TypeAlias = "dict[TopicPartition, list[int]]"
-
-
-class PlanError(Exception):
-    """No assignment meets the requirements."""
 
 
 def plan(

@@ -3,6 +3,9 @@
 The throttled replica lists are marked as belonging to a reassignment, and identify the brokers that have a rate
 (`protocol/throttled_replicas.py`). A Barnabas controller removes lists and rates when the moves end. This module
 removes them for Apache Kafka, and for moves that never started. It never touches other throttles.
+
+`rebalance` and `decommission` also mark the rates themselves, by their last four digits. A later run then recognizes a
+rate that no list points to: the one for moves between directories, or one on a broker that was down during the cleanup.
 """
 
 from __future__ import annotations
@@ -11,14 +14,20 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
+from admin.balance.layout import Moves
+from admin.balance.observe import running_moves
 from client.advice import command
 from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs, describe_configs
-from client.errors import ClientError
+from client.errors import ClientError, RefusedError
+from client.log_dirs import describe_log_dirs
+from client.reassignments import reassignments
 from client.topics import topic_names
 from protocol.ids import TopicPartition
 from protocol.throttled_replicas import (
+    DIRECTORY_RATE,
     FOLLOWER_REPLICAS,
+    KEEPS_RATES,
     LEADER_REPLICAS,
     MARK,
     RATES,
@@ -34,6 +43,9 @@ PROPAGATION_S: Final = 1.0
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
 """The config sources of values that were set for this specific topic or broker."""
+_OF_CLUSTER: Final = 3
+_RATE_MODULUS: Final = 10_000
+_RATE_MARK: Final = 7_613
 
 
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
@@ -55,14 +67,77 @@ def set_rate(client: Client, copies: Copies, rate: int) -> None:
     there = client.retry(client.view).nodes
     brokers = sorted({broker for both in copies.values() for each in both for broker in each}.intersection(there))
     _check_free(client, topics, brokers)
-    for topic in sorted(topics):
+    _set_lists(client, copies, [MARK])
+    for broker in brokers:
+        alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(RATES, str(rate)))
+
+
+def marked_rate(rate: int) -> int:
+    """Returns the highest marked rate that is not above `rate`."""
+    return rate - (rate - _RATE_MARK) % _RATE_MODULUS
+
+
+def add(client: Client, moves: Moves, rate: int) -> set[int]:
+    """Throttles the moves to a marked rate, and leaves a user's lists and rates as they are. Idempotent.
+
+    Returns the brokers whose own rates apply instead.
+    """
+    topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
+    topics -= topics_with_own_lists(client, topics)
+    copies = {name: (move.before, move.added) for name, move in moves.items() if move.added and name.topic in topics}
+    copies |= {  # They wait for a broker that is down, and stay throttled when it returns.
+        name: (move.before, move.added)
+        for name, move in running_moves(reassignments(client), ()).items()
+        if name.topic in topics
+    }
+    copying = {broker for both in copies.values() for each in both for broker in each}
+    relocating = {broker for move in moves.values() for broker in move.relocated}
+    there = client.view().nodes.keys()
+    own = {broker: _rates(client, broker)[1] for broker in (copying | relocating) & there}
+    keeping = {broker for broker in copying & there if own[broker].intersection(RATES)}
+    # A broker that is down may have rates of its own, too.
+    _set_lists(client, copies, [f"{KEEPS_RATES}{broker}" for broker in sorted(keeping | (copying - there))] or [MARK])
+    for broker in sorted(own):
+        keys = list(RATES) if broker in copying - keeping else []
+        keys += [DIRECTORY_RATE] if broker in relocating and DIRECTORY_RATE not in own[broker] else []
+        if keys:
+            alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(keys, str(rate)))
+    return keeping | {broker for broker in relocating & there if DIRECTORY_RATE in own[broker]}
+
+
+def change_rate(client: Client, rate: int | None) -> None:
+    """Changes or removes the marked rates, so that the moves of an interrupted run follow the new run's options."""
+    for broker in sorted(client.view().nodes):
+        if marked := _rates(client, broker)[0]:
+            changes = {} if rate is None else dict.fromkeys(marked, str(rate))
+            alter_configs(client, Resource(BROKER, str(broker)), changes, marked - changes.keys())
+
+
+def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
+    """Returns the topics whose throttled replicas were set by a user or another tool."""
+    found = _lists(client, set(topics).intersection(topic_names(client)))
+    return {topic for topic, lists in found.items() if any(lists) and not lists.is_marked}
+
+
+def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
+    """Returns the keys of a broker's marked rates, and of its other ones."""
+    resource = Resource(BROKER, str(broker))
+    entries = describe_configs(client, [resource], keys=[*RATES, DIRECTORY_RATE])[resource]
+    marked = {
+        each.name
+        for each in entries
+        if each.config_source == _OF_BROKER and (each.value or "").endswith(str(_RATE_MARK))
+    }
+    return marked, {each.name for each in entries if each.config_source in (_OF_BROKER, _OF_CLUSTER)} - marked
+
+
+def _set_lists(client: Client, copies: Copies, marks: Sequence[str]) -> None:
+    for topic in sorted({partition.topic for partition in copies}):
         own = {partition.partition: both for partition, both in copies.items() if partition.topic == topic}
         leaders = [f"{number}:{broker}" for number, (holders, _) in own.items() for broker in holders]
         followers = [f"{number}:{broker}" for number, (_, getters) in own.items() for broker in getters]
-        lists = {LEADER_REPLICAS: ",".join([*leaders, MARK]), FOLLOWER_REPLICAS: ",".join(followers)}
+        lists = {LEADER_REPLICAS: ",".join([*leaders, *marks]), FOLLOWER_REPLICAS: ",".join(followers)}
         alter_configs(client, Resource(TOPIC, topic), lists)
-    for broker in brokers:
-        alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(RATES, str(rate)))
 
 
 def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int]) -> None:
@@ -82,36 +157,55 @@ def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int])
         )
 
 
-def end(client: Client, moving: Collection[TopicPartition], ended: Copies) -> list[int]:
-    """Removes the throttles of finished reassignments, and returns the offline brokers, which keep theirs.
+def end(
+    client: Client, moving: Collection[TopicPartition], ended: Copies, among: Collection[str] | None = None
+) -> list[int]:
+    """Removes the throttles of finished moves, and returns the offline brokers, which keep theirs.
 
     `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished.
+    `among` limits the search for lists to these topics.
     """
     there = client.retry(client.view).nodes.keys()
-    topics, brokers = _unneeded_throttles(client, moving, ended)
+    topics, brokers, needed = _unneeded_throttles(client, moving, ended, among)
     if not brokers <= there:
         time.sleep(PROPAGATION_S)
-        topics, brokers = _unneeded_throttles(client, moving, ended)
-    for broker in sorted(brokers & there):
-        alter_configs(client, Resource(BROKER, str(broker)), {}, RATES)
+        topics, brokers, needed = _unneeded_throttles(client, moving, ended, among)
+    for broker in sorted(there):
+        keys = _unneeded_marked_rates(client, broker, is_copying=broker in needed)
+        keys.update(RATES if broker in brokers else ())
+        if keys:
+            alter_configs(client, Resource(BROKER, str(broker)), {}, sorted(keys))
     for topic in topics:  # The lists go last, because they identify the brokers that have a rate.
         alter_configs(client, Resource(TOPIC, topic), {}, REPLICAS)
     return sorted(brokers - there)
 
 
+def _unneeded_marked_rates(client: Client, broker: int, *, is_copying: bool) -> set[str]:
+    marked: set[str] = set()
+    try:
+        marked = _rates(client, broker)[0]
+    except RefusedError as error:
+        if error.missing_permission is None:  # A reassignment without a throttle does not need this permission.
+            raise
+    if DIRECTORY_RATE in marked and any(each.future_sizes for each in describe_log_dirs(client, [broker])[0]):
+        marked.remove(DIRECTORY_RATE)
+    return marked.difference(RATES if is_copying else ())
+
+
 def _unneeded_throttles(
-    client: Client, moving: Collection[TopicPartition], ended: Copies
-) -> tuple[list[str], set[int]]:
-    """Returns the topics and brokers whose throttles are no longer needed."""
+    client: Client, moving: Collection[TopicPartition], ended: Copies, among: Collection[str] | None
+) -> tuple[list[str], set[int], set[int]]:
+    """Returns the topics and brokers whose throttles are no longer needed, and the brokers that still need theirs."""
     busy = {partition.topic for partition in moving}
     topics: list[str] = []
     brokers: set[int] = set()
     needed: set[int] = set()
-    for topic, lists in _lists(client, topic_names(client)).items():
+    names = [each for each in topic_names(client) if among is None or each in among or each in busy]
+    for topic, lists in _lists(client, names).items():
         if _is_of(lists, {each: both for each, both in ended.items() if each.topic == topic}):
             (needed if topic in busy else brokers).update(lists.brokers)
             topics += [] if topic in busy else [topic]
-    return topics, brokers - needed
+    return topics, brokers - needed, needed
 
 
 def why_left(broker: int) -> str:

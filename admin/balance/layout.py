@@ -1,0 +1,159 @@
+"""The planner's input and output: where the replicas are, and how they move."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias
+
+from protocol.ids import TopicPartition
+
+
+class PlanError(Exception):
+    """No assignment meets the requirements."""
+
+
+class LogDir(NamedTuple):
+    free_bytes: float
+    """The bytes that it can take before its disk reaches the usage limit. Negative above the limit, and infinite if
+    the broker does not report its disks."""
+    is_cordoned: bool = False
+    is_offline: bool = False
+
+    @property
+    def is_usable(self) -> bool:
+        return not (self.is_cordoned or self.is_offline)
+
+
+class Broker(NamedTuple):
+    rack: str | None
+    directories: Mapping[str, LogDir]
+    """By path. Empty if the broker is down."""
+    is_alive: bool = True
+
+    @property
+    def accepts_replicas(self) -> bool:
+        return any(each.is_usable for each in self.directories.values())
+
+    @property
+    def is_cordoned(self) -> bool:
+        return bool(self.directories) and not self.accepts_replicas
+
+
+class Partition(NamedTuple):
+    replicas: Sequence[int]
+    directories: Mapping[int, str]
+    """The log directory of each replica that its broker reports."""
+    size: int
+    """The bytes of its largest replica."""
+    leader: int | None
+    is_pinned: bool = False
+    """Whether a plan must leave it as it is."""
+
+
+class Layout(NamedTuple):
+    brokers: Mapping[int, Broker]
+    """The registered brokers. A partition can also name a broker that was unregistered."""
+    partitions: Mapping[TopicPartition, Partition]
+
+
+class Move(NamedTuple):
+    """A partition that gets other replicas, other log directories, or only another leader."""
+
+    before: list[int]
+    after: list[int]
+    size: int
+    """The bytes of one replica."""
+    directories: Mapping[int, str] = {}
+    """The log directory of each replica that is added or changes its directory."""
+
+    @property
+    def added(self) -> list[int]:
+        return [broker for broker in self.after if broker not in self.before]
+
+    @property
+    def relocated(self) -> list[int]:
+        """The brokers that move their replica to another of their log directories."""
+        return [broker for broker in self.directories if broker in self.before]
+
+    @property
+    def receivers(self) -> list[int]:
+        """The brokers that write a copy."""
+        return self.added + self.relocated
+
+    @property
+    def copied_bytes(self) -> int:
+        return self.size * len(self.receivers)
+
+
+Moves: TypeAlias = "dict[TopicPartition, Move]"
+
+
+@dataclass
+class Load:
+    replicas: int = 0
+    leaders: int = 0
+    bytes: int = 0
+
+
+def broker_loads(layout: Layout) -> dict[int, Load]:
+    """Returns the load of each broker that is registered or has a replica."""
+    loads = {broker: Load() for broker in layout.brokers}
+    for partition in layout.partitions.values():
+        for broker in partition.replicas:
+            load = loads.get(broker) or loads.setdefault(broker, Load())
+            load.replicas += 1
+            load.leaders += broker == partition.leader
+            load.bytes += partition.size
+    return loads
+
+
+def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
+    """Returns the load of each log directory, by its broker and path."""
+    loads = {(broker, path): Load() for broker, each in layout.brokers.items() for path in each.directories}
+    for partition in layout.partitions.values():
+        for broker, path in partition.directories.items():
+            load = loads[broker, path]
+            load.replicas += 1
+            load.leaders += broker == partition.leader
+            load.bytes += partition.size
+    return loads
+
+
+def pin(layout: Layout, partitions: Collection[TopicPartition]) -> Layout:
+    pinned = {name: layout.partitions[name]._replace(is_pinned=True) for name in layout.partitions.keys() & partitions}
+    return Layout(layout.brokers, {**layout.partitions, **pinned})
+
+
+def cordon(layout: Layout, brokers: Collection[int], directory: str | None = None) -> Layout:
+    """Returns the layout with all log directories of the brokers cordoned, or only `directory`."""
+    changed = dict(layout.brokers)
+    for broker in changed.keys() & brokers:
+        directories = {
+            path: each._replace(is_cordoned=each.is_cordoned or directory in (None, path))
+            for path, each in changed[broker].directories.items()
+        }
+        changed[broker] = changed[broker]._replace(directories=directories)
+    return Layout(changed, layout.partitions)
+
+
+def apply_moves(layout: Layout, moves: Moves) -> Layout:
+    """Returns the layout after the moves, with their preferred leaders elected."""
+    partitions = dict(layout.partitions)
+    for name, move in moves.items():
+        old = partitions[name]
+        paths = {
+            broker: path for broker, path in {**old.directories, **move.directories}.items() if broker in move.after
+        }
+        partitions[name] = old._replace(replicas=move.after, directories=paths, leader=move.after[0])
+    before, after = directory_loads(layout), directory_loads(Layout(layout.brokers, partitions))
+    brokers = {
+        broker: each._replace(
+            directories={
+                path: old._replace(free_bytes=old.free_bytes + before[broker, path].bytes - after[broker, path].bytes)
+                for path, old in each.directories.items()
+            }
+        )
+        for broker, each in layout.brokers.items()
+    }
+    return Layout(brokers, partitions)

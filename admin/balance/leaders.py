@@ -1,0 +1,121 @@
+"""Evens out the preferred leaders, within each topic and then overall, by reordering replica lists. No data moves.
+
+A broker with too many leaderships may share no partition with a broker that has too few. So a breadth-first search
+finds a chain of brokers in which each passes one leadership to the next.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from admin.balance.replicas import allowed_difference
+
+Chain = list[tuple[int, int]]
+"""Partitions with their new leaders, from the end of the chain to its start."""
+
+
+def balance_leaders(
+    replicas: Sequence[list[int]],
+    topics: Sequence[int],
+    changeable: Iterable[int],
+    brokers: Collection[int],
+    tolerance: float,
+) -> None:
+    """Reorders the `changeable` ones of `replicas` in place. Only `brokers` gain or lose leaderships."""
+    totals = dict.fromkeys(sorted(brokers), 0)
+    by_topic: defaultdict[int, dict[int, int]] = defaultdict(lambda: dict.fromkeys(totals, 0))
+    for each, topic in zip(replicas, topics, strict=True):
+        if each[0] in totals:
+            totals[each[0]] += 1
+            by_topic[topic][each[0]] += 1
+    partitions = [each for each in changeable if replicas[each][0] in totals and len(replicas[each]) > 1]
+    of_topic: defaultdict[int, list[int]] = defaultdict(list)
+    for partition in partitions:
+        of_topic[topics[partition]].append(partition)
+
+    def change_leader(partition: int, leader: int) -> None:
+        order = replicas[partition]
+        for counts in (totals, by_topic[topics[partition]]):
+            counts[order[0]] -= 1
+            counts[leader] += 1
+        order.remove(leader)
+        order.insert(0, leader)
+
+    def keeps_topic_even(partition: int, leader: int) -> bool:
+        counts = by_topic[topics[partition]]
+        return counts[replicas[partition][0]] > counts[leader]
+
+    has_changed = bool(partitions)
+    while has_changed:
+        has_changed = False
+        for topic, own in of_topic.items():
+            if _is_uneven(by_topic[topic], tolerance):
+                has_changed |= _Search(replicas, own, by_topic[topic], totals, lambda *_: True).run(change_leader)
+        if _is_uneven(totals, tolerance):
+            has_changed |= _Search(replicas, partitions, totals, totals, keeps_topic_even).run(change_leader)
+
+
+def _is_uneven(counts: dict[int, int], tolerance: float) -> bool:
+    values = counts.values()
+    return max(values) - min(values) > allowed_difference(sum(values), len(values), tolerance)
+
+
+class _Search:
+    def __init__(
+        self,
+        replicas: Sequence[list[int]],
+        partitions: Iterable[int],
+        counts: dict[int, int],
+        totals: dict[int, int],
+        is_allowed: Callable[[int, int], bool],
+    ) -> None:
+        """Evens out `counts`; `totals` break ties."""
+        self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
+        self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
+        """The partitions by their leader and each of their followers."""
+        for partition in partitions:
+            self._index(partition)
+
+    def run(self, change_leader: Callable[[int, int], None]) -> bool:
+        counts = self._counts
+        sources = list(self._shared)
+        has_changed = False
+        while sources:
+            source = max(sources, key=counts.__getitem__)
+            chain = self._find_chain(source)
+            if not chain:
+                sources.remove(source)
+            for partition, leader in chain:
+                old, *followers = self._replicas[partition]
+                for follower in followers:
+                    self._shared[old][follower].pop(partition, None)
+                change_leader(partition, leader)
+                self._index(partition)
+                has_changed = True
+        return has_changed
+
+    def _index(self, partition: int) -> None:
+        leader, *followers = self._replicas[partition]
+        for follower in followers:
+            if follower in self._counts:
+                self._shared[leader][follower][partition] = None
+
+    def _find_chain(self, source: int) -> Chain:
+        """Returns a shortest chain to a broker with at least two leaderships fewer, or an empty one."""
+        counts, totals = self._counts, self._totals
+        wanted = counts[source] - 2
+        if min(counts.values()) > wanted:
+            return []
+        chains: dict[int, Chain] = {source: []}
+        queue = [source]
+        for leader in queue:
+            shared = self._shared[leader]
+            for _, _, follower in sorted([(counts[each], totals[each], each) for each in shared if each not in chains]):
+                partition = next((each for each in reversed(shared[follower]) if self._is_allowed(each, follower)), -1)
+                if partition >= 0:
+                    chains[follower] = [(partition, follower), *chains[leader]]
+                    if counts[follower] <= wanted:
+                        return chains[follower]
+                    queue.append(follower)
+        return []

@@ -1,0 +1,114 @@
+"""Reads the planner's input from any cluster, through Kafka's admin API."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from admin.balance.layout import Broker, Layout, LogDir, Move, Moves, Partition
+from admin.cluster_info import brokers
+from client.client import Client
+from client.log_dirs import Directory, describe_log_dirs
+from client.reassignments import Reassignment, reassignments
+from client.topics import everything
+from protocol.ids import TopicPartition
+
+
+class Observation(NamedTuple):
+    layout: Layout
+    """A moving partition is shown at its destination. It is pinned, like one without a leader."""
+    running: Moves
+    """The moves in progress, whichever tool started them."""
+    out_of_sync: set[TopicPartition]
+    hidden_topics: set[str]
+    """The topics that brokers store, but that are missing from the metadata: this user may not describe them, or they
+    were just deleted."""
+
+
+def observe(client: Client, max_disk_usage: float) -> Observation:
+    """`max_disk_usage` is the share of a disk that a plan may fill. Raises ClientError."""
+    return client.retry(lambda: _observe(client, max_disk_usage))
+
+
+def _observe(client: Client, max_disk_usage: float) -> Observation:
+    # A reassignment that starts or ends during these requests shows in one of the two lists.
+    moving = reassignments(client)
+    view, topics = everything(client)
+    moving |= reassignments(client)
+    directories = all_directories(client, view.nodes)
+    running = running_moves(moving, directories)
+    sizes = largest_sizes(directories)
+    paths: defaultdict[TopicPartition, dict[int, str]] = defaultdict(dict)
+    of_broker: defaultdict[int, dict[str, LogDir]] = defaultdict(dict)
+    for each in directories:
+        of_broker[each.broker][each.path] = LogDir(free_bytes(each, max_disk_usage), each.is_cordoned, bool(each.error))
+        for name in each.sizes:
+            paths[name][each.broker] = each.path
+
+    partitions = {}
+    out_of_sync = set()
+    for topic in topics:
+        for found in topic.partitions:
+            name = TopicPartition(topic.name, found.number)
+            replicas = running[name].after if name in moving else found.replicas
+            partitions[name] = Partition(
+                replicas,
+                {broker: path for broker, path in paths[name].items() if broker in replicas},
+                sizes.get(name, 0),
+                found.leader,
+                is_pinned=name in running or found.leader is None,
+            )
+            if not set(replicas) <= set(found.isr):
+                out_of_sync.add(name)
+    nodes = {each.broker_id: Broker(each.rack, {}, is_alive=False) for each in brokers(client)}
+    nodes |= {each.id: Broker(each.rack, of_broker[each.id]) for each in view.nodes.values()}
+    hidden = {name.topic for name in sizes} - {topic.name for topic in topics}
+    return Observation(Layout(nodes, partitions), running, out_of_sync, hidden)
+
+
+def all_directories(
+    client: Client, nodes: Iterable[int], partitions: Collection[TopicPartition] | None = None
+) -> list[Directory]:
+    """Raises ClientError unless all of the brokers respond."""
+    directories, failures = describe_log_dirs(client, sorted(nodes), partitions)
+    for error in failures.values():
+        raise error
+    return directories
+
+
+def free_bytes(directory: Directory, max_disk_usage: float) -> float:
+    """Returns the bytes that a directory can take before its disk reaches the limit."""
+    if directory.total_bytes is None or directory.usable_bytes is None:
+        return math.inf
+    return directory.usable_bytes - int(directory.total_bytes * (1 - max_disk_usage))
+
+
+def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]:
+    """Returns the size of each partition's largest replica."""
+    sizes: dict[TopicPartition, int] = {}
+    for directory in directories:
+        for partition, size in directory.sizes.items():
+            sizes[partition] = max(size, sizes.get(partition, 0))
+    return sizes
+
+
+def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
+    """Returns the reassignments, and the moves between log directories. The latter list only the brokers concerned."""
+    sizes = largest_sizes(directories)
+    moves = {
+        partition: Move(
+            [broker for broker in each.replicas if broker not in each.adding],
+            [broker for broker in each.replicas if broker not in each.removing],
+            sizes.get(partition, 0),
+        )
+        for partition, each in moving.items()
+    }
+    for directory in directories:
+        for partition in directory.future_sizes:
+            move = moves.get(partition, Move([], [], sizes.get(partition, 0)))
+            if partition not in moving:
+                move = move._replace(before=[*move.before, directory.broker], after=[*move.after, directory.broker])
+            moves[partition] = move._replace(directories={**move.directories, directory.broker: directory.path})
+    return moves

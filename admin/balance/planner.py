@@ -1,0 +1,280 @@
+"""Plans a rebalance or a decommission. Pure and deterministic.
+
+Every plan keeps the replication factors, spreads each partition over at least as many racks as before (unless a rack
+goes away), and adds nothing to a disk that would then be above its limit. A plan is the difference between the first
+and the last assignment of the search, so no replica is copied twice.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Final
+
+from admin.balance.layout import Layout, Move, Moves, PlanError, cordon
+from admin.balance.leaders import balance_leaders
+from admin.balance.replicas import ReplicaBalancer
+from admin.quantities import pluralize, size_text
+
+TOLERANCE: Final = 0.1
+NEGLIGIBLE: Final = 0.005
+"""A partition below this share of the mean size is balanced by count alone."""
+
+
+def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
+    """Returns the moves that even out bytes, replicas and leaders.
+
+    Partitions stay as they are if they are pinned, or have a replica outside the usable log directories.
+    """
+    planner = _Planner(layout, tolerance)
+    changeable = [each for each in planner.indexes if planner.is_changeable(each)]
+    movable = set(changeable)
+    has_moved = True
+    while has_moved:
+        planner.balance_brokers(lambda partition, broker: partition in movable)
+        # Choosing another directory for a replica that is copied anyway costs nothing.
+        has_moved = planner.balance_directories(planner.is_copied)
+        has_moved |= planner.balance_directories(lambda partition, broker: partition in movable)
+    planner.balance_leaders(changeable)
+    return planner.moves(elect=changeable)
+
+
+def plan_decommission(layout: Layout, leaving: Collection[int], directory: str | None = None) -> Moves:
+    """Returns the moves that empty the brokers, or only their `directory`. Pinned partitions stay. Raises PlanError.
+
+    No other replica moves, unless its broker is cordoned or unregistered: a controller rejects an assignment that names
+    such a broker.
+    """
+    layout = cordon(layout, leaving, directory)
+    brokers = layout.brokers
+    planner = _Planner(layout, TOLERANCE)
+    affected = []
+    for partition in reversed(planner.indexes):  # The largest first, because they are hardest to fit.
+        old = planner.partitions[partition]
+        sources = [each for each in old.replicas if each in leaving and is_in(layout, each, old.directories, directory)]
+        if sources and not old.is_pinned:
+            affected.append(partition)
+            sources = [each for each in sources if directory is None or not planner.relocate(partition, each)]
+            if sources:
+                rejected = [each for each in old.replicas if each not in brokers or brokers[each].is_cordoned]
+                planner.replace(partition, list(dict.fromkeys(sources + rejected)))
+    if affected:
+        planner.balance_brokers(planner.is_added)
+        planner.balance_directories(planner.is_copied)
+        planner.balance_leaders(each for each in affected if planner.is_reassigned(each))
+    return planner.moves()
+
+
+def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
+    """Whether a broker's replica is in a log directory; None stands for all. An offline one reports no replicas."""
+    if directory is None or paths.get(broker) == directory:
+        return True
+    return broker not in paths and layout.brokers[broker].directories[directory].is_offline
+
+
+class _Planner:
+    """An assignment that is being changed. Partitions are indexes, in order of size."""
+
+    def __init__(self, layout: Layout, tolerance: float) -> None:
+        self._layout, self._tolerance = layout, tolerance
+        self._names = sorted(layout.partitions, key=lambda name: (layout.partitions[name].size, name))
+        self.partitions = [layout.partitions[name] for name in self._names]
+        self.indexes = range(len(self._names))
+        numbers = {topic: number for number, topic in enumerate(sorted({name.topic for name in self._names}))}
+        self._topics = [numbers[name.topic] for name in self._names]
+        least = NEGLIGIBLE * sum(each.size for each in self.partitions) / max(len(self.partitions), 1)
+        self._weights = [each.size if each.size >= least else 0 for each in self.partitions]
+        self._replicas = [list(each.replicas) for each in self.partitions]
+        self._paths = [dict(each.directories) for each in self.partitions]
+        self._racks = {broker: each.rack for broker, each in layout.brokers.items()}
+        self._free = {
+            broker: {path: each.free_bytes for path, each in sorted(found.directories.items()) if each.is_usable}
+            for broker, found in sorted(layout.brokers.items())
+            if found.accepts_replicas
+        }
+        """The free bytes of each usable directory, by broker and path."""
+        self._brokers = list(self._free)
+        self._bytes: Counter[int] = Counter()
+        self._counts: Counter[int] = Counter()
+        for each in self.partitions:
+            for broker in each.replicas:
+                self._bytes[broker] += each.size
+                self._counts[broker] += 1
+
+    def is_changeable(self, partition: int) -> bool:
+        old = self.partitions[partition]
+        return not old.is_pinned and all(old.directories.get(each) in self._free.get(each, ()) for each in old.replicas)
+
+    def is_added(self, partition: int, broker: int) -> bool:
+        return broker not in self.partitions[partition].replicas
+
+    def is_copied(self, partition: int, broker: int) -> bool:
+        return self._paths[partition].get(broker) != self.partitions[partition].directories.get(broker)
+
+    def is_reassigned(self, partition: int) -> bool:
+        return self._replicas[partition] != list(self.partitions[partition].replicas)
+
+    def moves(self, elect: Iterable[int] = ()) -> Moves:
+        """Returns the changes. The partitions in `elect` are included if their preferred replica does not lead."""
+        unled = {each for each in elect if self.partitions[each].leader != self._replicas[each][0]}
+        moves = {}
+        for partition, old in enumerate(self.partitions):
+            paths = self._paths[partition]
+            if paths != old.directories or self.is_reassigned(partition) or partition in unled:
+                changed = {broker: path for broker, path in paths.items() if old.directories.get(broker) != path}
+                moves[self._names[partition]] = Move(list(old.replicas), self._replicas[partition], old.size, changed)
+        return dict(sorted(moves.items()))
+
+    # Balancing.
+
+    def balance_brokers(self, is_movable: Callable[[int, int], bool]) -> None:
+        brokers = self._brokers
+        if len(brokers) < 2:
+            return
+        bins = {broker: number for number, broker in enumerate(brokers)}
+        ReplicaBalancer(
+            self._weights,
+            self._topics,
+            (
+                (partition, bins[broker], is_movable(partition, broker))
+                for partition, replicas in enumerate(self._replicas)
+                for broker in replicas
+                if broker in bins
+            ),
+            self._free_weights(),
+            self._tolerance,
+            lambda partition, source, target: self._can_move(partition, brokers[source], brokers[target]),
+            lambda partition, source, target: self._move(partition, brokers[source], brokers[target]),
+        ).run()
+
+    def _free_weights(self) -> list[float]:
+        """Returns each broker's free bytes, plus those of the replicas that count as empty. Free and used bytes then
+        have a constant sum, so the brokers' targets are the same before and after a plan."""
+        free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
+        for partition, weight in enumerate(self._weights):
+            if weight:
+                break
+            for broker in free.keys() & self._replicas[partition]:
+                free[broker] += self.partitions[partition].size
+        return list(free.values())
+
+    def balance_directories(self, is_movable: Callable[[int, int], bool]) -> bool:
+        """Returns whether a replica moved."""
+        held: dict[int, list[int]] = {each: [] for each in self._brokers if len(self._free[each]) > 1}
+        for partition, paths in enumerate(self._paths if held else ()):
+            for broker, path in paths.items():
+                if broker in held and path in self._free[broker]:
+                    held[broker].append(partition)
+        has_moved = False
+        for broker, partitions in held.items():
+            has_moved |= self._balance_directories_of(broker, partitions, is_movable)
+        return has_moved
+
+    def _balance_directories_of(self, broker: int, held: list[int], is_movable: Callable[[int, int], bool]) -> bool:
+        free = self._free[broker]
+        paths = list(free)
+        replicas = [
+            (
+                each,
+                paths.index(self._paths[each][broker]),
+                is_movable(each, broker) and (self._can_relocate(broker) or self.is_added(each, broker)),
+            )
+            for each in held
+        ]
+        free_weights = list(free.values())
+        for partition, where, _ in replicas:
+            free_weights[where] += self.partitions[partition].size - self._weights[partition]
+        return ReplicaBalancer(
+            self._weights,
+            self._topics,
+            replicas,
+            free_weights,
+            self._tolerance,
+            lambda partition, source, target: self.partitions[partition].size <= free[paths[target]],
+            lambda partition, source, target: self._set_directory(partition, broker, paths[target]),
+        ).run()
+
+    def balance_leaders(self, changeable: Iterable[int]) -> None:
+        balance_leaders(self._replicas, self._topics, changeable, self._brokers, self._tolerance)
+
+    def _can_move(self, partition: int, source: int, target: int) -> bool:
+        replicas, racks = self._replicas[partition], self._racks
+        if target in replicas:
+            return False
+        if racks[source] != racks[target]:
+            used = [racks.get(broker) for broker in replicas]
+            if used.count(racks[target]) >= used.count(racks[source]):
+                return False
+        if not self.is_added(partition, target) and not self._can_relocate(target):
+            old = self.partitions[partition]  # It returns to its broker, and so has to return to its directory.
+            return old.size <= self._free[target].get(old.directories.get(target, ""), -1)
+        return self._has_space(partition, target)
+
+    # Emptying.
+
+    def relocate(self, partition: int, broker: int) -> bool:
+        """Moves a replica to another directory of its broker, if that is possible."""
+        is_possible = broker in self._free and self._can_relocate(broker) and self._has_space(partition, broker)
+        if is_possible:
+            self._set_directory(partition, broker, self._choose_directory(partition, broker))
+        return is_possible
+
+    def replace(self, partition: int, sources: list[int]) -> None:
+        """Moves these replicas to the least loaded brokers that keep the partition's racks. Raises PlanError."""
+        name, old = self._names[partition], self.partitions[partition]
+        others = [each for each in self._brokers if each not in old.replicas]
+        if len(others) < len(sources):
+            left = len(old.replicas) - len(sources) + len(others)
+            raise PlanError(
+                f"{name} has {pluralize(len(old.replicas), 'replica')}, and only {pluralize(left, 'broker')} would "
+                f"remain for {'them' if len(old.replicas) > 1 else 'it'}. Add a broker, or lower the replication factor"
+            )
+        used = Counter(self._racks.get(each) for each in old.replicas if each not in sources)
+        available = used.keys() | {self._racks[each] for each in others}
+        needed = min(len({self._racks[each] for each in old.replicas if each in self._racks}), len(available))
+        loads = self._bytes if self._weights[partition] else self._counts
+        for source in sources:
+            fitting = [each for each in others if self._has_space(partition, each)]
+            if not fitting:
+                raise PlanError(f"No remaining broker has {size_text(old.size)} free for {name}. Free or add disks")
+            target = min(fitting, key=lambda each: (used.get(self._racks[each], 0), loads[each]))
+            others.remove(target)
+            used[self._racks[target]] += 1
+            self._move(partition, source, target)
+        if len(used) < needed:
+            raise PlanError(
+                f"{name} would be on fewer racks, because no broker in another rack has {size_text(old.size)} free. "
+                "Free or add disks"
+            )
+
+    # Changes.
+
+    def _has_space(self, partition: int, broker: int) -> bool:
+        return self.partitions[partition].size <= max(self._free[broker].values())
+
+    def _can_relocate(self, broker: int) -> bool:
+        """A broker starts no move between its directories while one of them is offline."""
+        return not any(each.is_offline for each in self._layout.brokers[broker].directories.values())
+
+    def _choose_directory(self, partition: int, broker: int) -> str:
+        old, free = self.partitions[partition], self._free[broker]
+        path = old.directories.get(broker)
+        return path if path in free and old.size <= free[path] else max(free, key=free.__getitem__)
+
+    def _move(self, partition: int, source: int, target: int) -> None:
+        replicas, size = self._replicas[partition], self.partitions[partition].size
+        replicas[replicas.index(source)] = target
+        self._set_directory(partition, source, None)
+        self._set_directory(partition, target, self._choose_directory(partition, target))
+        for loads, amount in ((self._bytes, size), (self._counts, 1)):
+            loads[source] -= amount
+            loads[target] += amount
+
+    def _set_directory(self, partition: int, broker: int, path: str | None) -> None:
+        size, free = self.partitions[partition].size, self._free.get(broker, {})
+        old = self._paths[partition].pop(broker, None)
+        if old in free:
+            free[old] += size
+        if path is not None:
+            self._paths[partition][broker] = path
+            free[path] -= size

@@ -1,0 +1,36 @@
+"""Decides when `cluster rebalance --watch` acts, so that it does not oscillate. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from admin.balance.layout import Layout, Moves, pin
+from admin.balance.planner import plan_rebalance
+from protocol.ids import TopicPartition
+
+CHECKS: Final = 3
+"""How many checks in a row must find something to move. Sizes jump whenever retention deletes a segment."""
+COOLDOWN_CHECKS: Final = 60
+"""For how many checks a partition stays where it was copied to."""
+
+
+class WatchPolicy:
+    def __init__(self, tolerance: float) -> None:
+        self._tolerance = tolerance
+        self._streak = 0
+        self._cooldowns: dict[TopicPartition, int] = {}
+
+    def check(self, layout: Layout) -> Moves:
+        """Returns the moves to make now."""
+        self._cooldowns = {partition: left - 1 for partition, left in self._cooldowns.items() if left}
+        moves = plan_rebalance(pin(layout, self._cooldowns), self._tolerance)
+        self._streak = self._streak + 1 if moves else 0
+        if self._streak < CHECKS:
+            return {}
+        self._streak = 0
+        self._cooldowns |= {partition: COOLDOWN_CHECKS for partition, move in moves.items() if move.receivers}
+        return moves
+
+    def skip(self) -> None:
+        """Notes a check at which the cluster was not ready."""
+        self._streak = 0

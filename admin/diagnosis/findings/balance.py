@@ -1,0 +1,82 @@
+"""Checks for empty and overloaded brokers."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+from admin.balance.layout import Broker, Layout, Load, LogDir, Partition, apply_moves, broker_loads
+from admin.balance.planner import plan_rebalance
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from admin.quantities import count_text, size_text
+from protocol.ids import TopicPartition
+
+ABOVE_MEAN: Final = 1.25
+"""Well above the tolerance of `cluster rebalance`, so that the finding does not come and go."""
+_MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
+"""The fields of a load, each with the least excess that is worth a finding."""
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    partitions = [each for topic in snapshot.topics for each in topic.partitions]
+    if any(each.is_fenced or not each.log_dirs for each in snapshot.brokers):
+        return  # A rebalance has to wait, and other findings say for what.
+    if not partitions or any(set(each.replicas) != set(each.isr) for each in partitions):
+        return
+    layout = _layout(snapshot)
+    loads = broker_loads(layout)
+    for broker, each in layout.brokers.items():
+        if each.is_cordoned and not loads[broker].replicas:
+            yield Finding(
+                "broker-cordoned",
+                Severity.NOTE,
+                f"broker {broker} is cordoned and has no replicas, as after a decommission",
+                "stop and unregister it, or use it again: "
+                f"{suggest_command(snapshot, 'config', 'unset', 'broker', str(broker), 'cordoned.log.dirs')}",
+            )
+    usable = {broker: loads[broker] for broker, each in layout.brokers.items() if each.accepts_replicas}
+    # Racks or a large partition may allow nothing better, which only a plan shows.
+    if usable and (before := _problems(usable)):
+        after = broker_loads(apply_moves(layout, plan_rebalance(layout)))
+        remaining = _problems({broker: after[broker] for broker in usable})
+        if solved := [text for key, (size, text) in before.items() if remaining.get(key, (0, ""))[0] < 0.9 * size]:
+            yield Finding(
+                "cluster-unbalanced",
+                Severity.NOTE,
+                "; ".join(solved),
+                f"see which replicas would move: {suggest_command(snapshot, 'cluster', 'rebalance', '--dry-run')}",
+            )
+
+
+def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
+    """Returns the magnitude and the text of each kind of imbalance."""
+    found: dict[str, tuple[float, str]] = {}
+    empty = [broker for broker, load in loads.items() if not load.replicas]
+    if empty and sum(load.replicas for load in loads.values()) >= 2 * len(loads):
+        found["empty"] = len(empty), f"broker {some(empty)} has no replicas"
+    for key, least in _MEASURES:
+        values: dict[int, int] = {broker: getattr(load, key) for broker, load in loads.items()}
+        mean, top = sum(values.values()) // len(values), max(values, key=values.__getitem__)
+        if values[top] > ABOVE_MEAN * mean and values[top] - mean >= least:
+            text, unit = (size_text, "") if key == "bytes" else (count_text, f" {key}")
+            found[key] = values[top], f"broker {top} has {text(values[top])}{unit}, and the mean is {text(mean)}"
+    return found
+
+
+def _layout(snapshot: Snapshot) -> Layout:
+    """Each broker counts as one unlimited directory: `cluster rebalance` reports the limits of disks."""
+    brokers = {
+        each.id: Broker(each.rack, {"": LogDir(math.inf, all(one.is_cordoned or one.error for one in each.log_dirs))})
+        for each in snapshot.brokers
+    }
+    partitions = {
+        TopicPartition(topic.name, each.number): Partition(
+            each.replicas, dict.fromkeys(brokers.keys() & each.replicas, ""), each.size_bytes, each.leader
+        )
+        for topic in snapshot.topics
+        for each in topic.partitions
+    }
+    return Layout(brokers, partitions)

@@ -1,0 +1,138 @@
+"""`barnabas cluster rebalance`."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Collection
+from typing import NoReturn
+
+from admin.balance.layout import Layout, Moves, apply_moves, broker_loads, cordon, pin
+from admin.balance.observe import Observation
+from admin.balance.planner import plan_rebalance
+from admin.balance.replicas import MIN_BAND_BYTES
+from admin.balance.watch import WatchPolicy
+from admin.name_matching import unknown_name_error
+from admin.quantities import duration_text, pluralize
+from client.advice import command
+from client.client import Client
+from client.errors import UnreachableError
+from client.exits import OK
+from client.listing import some_of
+from commands.clusters.arguments import client_of, usage_error
+from commands.clusters.cluster.executor import ROUNDS_MAX, Executor, MoveError
+from commands.clusters.cluster.monitor import say
+from commands.clusters.cluster.plan_output import describe_moves, show_plan
+from commands.terminal.questions import confirm
+
+INTERVAL_S = 60.0
+
+
+def run(options: argparse.Namespace) -> int:
+    if options.interval is not None and not (options.watch and options.interval > 0):
+        usage_error(options, "--interval needs --watch, and a duration above zero")
+    with client_of(options) as client:
+        executor = Executor(client, options)
+        if not options.dry_run:
+            executor.remove_throttles()
+        found = executor.observe()
+        for broker in sorted(set(options.exclude) - found.layout.brokers.keys()):
+            raise unknown_name_error(str(broker), map(str, found.layout.brokers), "broker")
+        if options.watch:
+            _watch(client, executor, options)
+        moves = _plan(client, found, options)
+        if options.dry_run:
+            if moves:
+                say(f"This would move {describe_moves(moves, options)}.")
+            return OK
+        if moves or found.running:
+            later = "Wait for the running moves, and then rebalance?"
+            confirm(f"Move {describe_moves(moves, options)}?" if moves else later, options.yes)
+        for _ in range(ROUNDS_MAX):
+            if (executor.run(found.layout, moves) and not found.running) or executor.attempts.code:
+                return executor.attempts.code
+            say("The cluster has changed, so here is a new plan.")
+            found = executor.observe()
+            moves = _plan(client, found, options)
+    raise MoveError("The cluster keeps changing. Is another tool moving partitions?")
+
+
+def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Moves:
+    layout = _usable_layout(found, options.exclude)
+    moves = plan_rebalance(layout, options.tolerance)
+    show_plan(client, layout, moves, options)
+    _explain(found, apply_moves(layout, moves), options)
+    if not moves:
+        say("Nothing has to move.")
+    return moves
+
+
+def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
+    """Raises MoveError if a broker with replicas is down: its return would undo the balance."""
+    layout = found.layout
+    alive = {broker for broker, each in layout.brokers.items() if each.is_alive}
+    holding = {broker for each in layout.partitions.values() for broker in each.replicas}
+    if down := sorted(holding - alive - set(excluded)):
+        remove = command("cluster", "decommission", *map(str, down))
+        raise MoveError(f"Broker {some_of(down)} is down. Start it, or rebuild its replicas elsewhere: `{remove}`")
+    return pin(cordon(layout, excluded), found.out_of_sync)
+
+
+def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> None:
+    """Names everything that limits the plan."""
+    if lagging := sorted(found.out_of_sync - found.running.keys()):
+        say(f"{pluralize(len(lagging), 'partition')} with replicas out of sync cannot move: {some_of(lagging)}.")
+    if found.running:
+        say(f"The plan assumes that the running moves of {some_of(sorted(found.running))} succeed.")
+    if found.hidden_topics:
+        say(f"WARN {pluralize(len(found.hidden_topics), 'topic')} cannot be balanced: this user lacks Describe.")
+    for broker, each in sorted(found.layout.brokers.items()):
+        for path, directory in each.directories.items():
+            if directory.is_offline:
+                say(f"{path} on broker {broker} is offline.")
+            elif directory.is_cordoned:
+                undo = command("config", "unset", "broker", str(broker), "cordoned.log.dirs")
+                say(f"{path} on broker {broker} is cordoned, so it is left as it is. To use it again: `{undo}`")
+            elif after.brokers[broker].directories[path].free_bytes < 0:
+                limit = f"{options.max_disk_usage:.0%}"
+                say(f"WARN {path} on broker {broker} takes no replicas: its disk is above --max-disk-usage {limit}.")
+    loads = broker_loads(after)
+    sizes = {broker: loads[broker].bytes for broker, each in after.brokers.items() if each.accepts_replicas}
+    if sizes:
+        mean, fullest = sum(sizes.values()) / len(sizes), max(sizes, key=sizes.__getitem__)
+        if sizes[fullest] - mean > max(options.tolerance * mean, MIN_BAND_BYTES):
+            say(
+                f"Broker {fullest} stays {sizes[fullest] / mean - 1:.0%} above the mean size: large partitions, racks, "
+                "disks or partitions that cannot move allow no better plan."
+            )
+
+
+def _watch(client: Client, executor: Executor, options: argparse.Namespace) -> NoReturn:
+    interval_s = options.interval or INTERVAL_S
+    confirm(f"Check every {duration_text(interval_s)}, and move partitions without asking again?", options.yes)
+    policy = WatchPolicy(options.tolerance)
+    last_state = ""
+    needs_cleanup = False
+    while True:
+        try:
+            found = executor.observe()
+            layout = _usable_layout(found, options.exclude)
+            if found.running:
+                raise MoveError("Other moves are running")
+            if needs_cleanup:
+                executor.remove_throttles()
+                needs_cleanup = False
+            if moves := policy.check(layout):
+                show_plan(client, layout, moves, options)
+                say(f"Moving {describe_moves(moves, options)}.")
+                executor.run(layout, moves)
+                last_state = ""
+            state = "Watching the cluster."
+        except (UnreachableError, MoveError) as error:
+            policy.skip()
+            needs_cleanup = True
+            state = f"Paused: {error}"
+        if state != last_state:
+            say(state)
+        last_state = state
+        time.sleep(interval_s)
