@@ -111,6 +111,9 @@ class BackupBuilder:
         batches.append(data)
         self.change(name, partition, end_offset=max(start, next(iter_batches(data)).next_offset))
 
+    def pending_batches(self, name):
+        return self._pending[name, 0][1]
+
     def point(self, **fields):
         """Writes the next point. Its time is as many seconds after START_MS as its number."""
         before = self._state

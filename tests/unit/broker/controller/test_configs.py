@@ -124,3 +124,12 @@ def test_with_elr_the_minimum_cannot_differ_between_brokers() -> None:
     for name, operation, value in (("1", SET, "2"), ("", DELETE, None)):
         refused = alteration(BROKER, name, ("min.insync.replicas", operation, value))
         assert alter(view, refused) == ([], [ErrorCode.INVALID_CONFIG])
+
+
+@pytest.mark.parametrize(("key", "value"), [("barnabas.read.only", "true"), ("barnabas.backup.generation", "id")])
+def test_the_settings_of_a_restore_cannot_be_changed(key, value):
+    view = view_of(*BASE, config_record(BROKER, "", key, value))
+    for name, operation in (("", SET), ("", DELETE), ("1", SET)):
+        assert alter(view, alteration(BROKER, name, (key, operation, "false"))) == ([], [ErrorCode.INVALID_CONFIG])
+    assert alter(view_of(*BASE), alteration(BROKER, "", (key, SET, value))) == ([], [ErrorCode.INVALID_CONFIG])
+    assert replace(view, BROKER, "") == ([], [ErrorCode.NONE])
