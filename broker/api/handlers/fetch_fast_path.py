@@ -4,21 +4,26 @@ It handles requests that have no session or continue one, and that read near the
 `read_fetch` parses the request and `write_fetched` encodes the response. The fast path reports no errors: in any other
 case `try_fetch` returns None, and `fetch.py` takes over.
 
+Most partitions of a large session are idle: the consumer is at their end, and knows their offsets. They are only
+compared with their logs, not read.
+
 A delayed fetch reads again when data arrives, and its session advances only then.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
 
 from broker.api.handlers.context import RequestContext
 from broker.environment.file_range import FileRange
 from broker.network.server.outcome import Frame, Parts
 from broker.replication.leader.delayed import DelayedFetch
 from broker.replication.leader.fetch_reader import COPIED_BYTES_MAX, READ_COMMITTED
-from broker.replication.leader.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchSession
+from broker.replication.leader.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchPartition, FetchSession
 from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
 from protocol.acls import Operation
@@ -36,6 +41,8 @@ FLEXIBLE_VERSION: Final = 12
 TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
 """The maximum number of partitions read in one loop iteration."""
+COMPARED_AT_ONCE: Final = 5000
+"""The maximum number of partitions in a session, idle ones included."""
 
 Response = Parts | FetchResponse
 Handle = Callable[[FetchRequest, RequestContext], Any]
@@ -76,43 +83,48 @@ def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response
     return _wait(request[0], found, context, complete)
 
 
-class _FetchResult(NamedTuple):
+class _FetchResult(msgspec.Struct, gc=False):
     session: FetchSession | None
     replicas: list[Replica]
     asked: list[Asked]
     fetched: list[Fetched]
-    """These three lists have one element per partition."""
+    """These three lists have one element per partition that was read."""
+    idle: dict[Replica, FetchPartition]
     size: int
     min_bytes: int
     is_committed: bool
 
     def topics(self) -> list[str]:
-        return [replica.topic_partition.topic for replica in self.replicas]
+        return [replica.topic_partition.topic for replica in (*self.replicas, *self.idle)]
 
 
 def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | None:
     """Reads all partitions. Returns None if the request needs the general path."""
     node, by_id = context.node, context.api_version >= TOPIC_ID_VERSION
     _, min_bytes, max_bytes, isolation_level, session_id, epoch, requested = request
+    is_committed = isolation_level == READ_COMMITTED
+    hosted: Mapping[Any, Replica] = node.replicas.by_id if by_id else node.replicas.by_name
     session = None
+    idle: dict[Replica, FetchPartition] = {}
     if epoch != FINAL_EPOCH or session_id != NO_SESSION:
         session = node.fetch_sessions.find_next(session_id, epoch, requested, uses_topic_ids=by_id)
-        if session is None:
+        if session is None or len(session.awake) > COMPARED_AT_ONCE:
             return None
-        requested = session.asked()
+        requested = _separate_idle(session, hosted, is_committed, idle)
+    if len(requested) > READ_AT_ONCE or not (requested or idle):
+        return None
     room = node.config.fetch_max_bytes
     if context.charges is not None:
         room = int(min(room, context.charges.fetch_max_bytes))
     if max_bytes < room:
         room = max_bytes
-    min_bytes = min(min_bytes, room)
-    is_committed = isolation_level == READ_COMMITTED
-    find = node.replicas.find_by_id if by_id else node.replicas.find
+    if room < min_bytes:
+        min_bytes = room
     total = 0
     replicas: list[Replica] = []
     fetched: list[Fetched] = []
     for topic, partition, leader_epoch, offset, _, partition_max in requested:
-        replica = find(topic, partition)  # type: ignore[arg-type]
+        replica = hosted.get((topic, partition))
         if replica is None:
             return None
         state, log = replica.state, replica.log
@@ -140,16 +152,44 @@ def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | 
                 return None
         replicas.append(replica)
         fetched.append((topic, partition, high_watermark, stable_offset, start_offset, size, records))
-    if not 0 < len(replicas) <= READ_AT_ONCE or (len(replicas) > 1 and len(set(replicas)) < len(replicas)):
+    if len(replicas) > 1 and len(set(replicas)) < len(replicas):
         return None
-    return _FetchResult(session, replicas, requested, fetched, total, min_bytes, is_committed)
+    return _FetchResult(session, replicas, requested, fetched, idle, total, min_bytes, is_committed)
+
+
+def _separate_idle(
+    session: FetchSession, hosted: Mapping[Any, Replica], is_committed: bool, idle: dict[Replica, FetchPartition]
+) -> list[Asked]:
+    """Adds the partitions without anything new to `idle`, and returns the requests for the others."""
+    others: list[Asked] = []
+    for key, known in session.awake.items():
+        replica, leader_epoch = hosted.get(key), known.current_leader_epoch
+        if replica is not None:
+            state, log = replica.state, replica.log
+            if (
+                known.fetch_offset == (log.last_stable_offset if is_committed else log.high_watermark)
+                and known.high_watermark == log.high_watermark
+                and known.leader_log_start_offset == log.log_start_offset
+                and state.is_leader
+                and (leader_epoch == state.leader_epoch or leader_epoch == NO_EPOCH)
+            ):
+                idle[replica] = known
+                continue
+        others.append((key[0], key[1], leader_epoch, known.fetch_offset, known.log_start_offset, known.max_bytes))
+    return others
+
+
+def _count_reads(found: _FetchResult) -> None:
+    for replica in found.replicas:
+        replica.stats.total_fetch_requests += 1
+    for replica in found.idle:
+        replica.stats.total_fetch_requests += 1
 
 
 def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
     if context.node.authorizer is not None:
         context.node.authorizer.relied_on(found.topics())
-    for replica in found.replicas:
-        replica.stats.total_fetch_requests += 1
+    _count_reads(found)
     session, fetched, version = found.session, found.fetched, context.api_version
     session_id = NO_SESSION
     if session is not None:
@@ -174,22 +214,26 @@ def _wait(
     max_wait_ms: int, found: _FetchResult, context: RequestContext, complete: Callable[[DelayedFetch], None]
 ) -> DelayedFetch:
     """Returns a delayed fetch that waits for the minimum number of bytes."""
-    for replica in found.replicas:
-        replica.stats.total_fetch_requests += 1
+    _count_reads(found)
     is_committed, min_bytes = found.is_committed, found.min_bytes
 
-    def available(replica: Replica, requested: Asked) -> int:
-        """Returns the bytes available now, or a huge number if the fetch must be read again."""
-        _, _, _, offset, _, partition_max = requested
+    def available(replica: Replica, requested: Asked | FetchPartition) -> int:
+        """Returns the bytes available now, or `min_bytes` if the fetch must be read again."""
+        if isinstance(requested, tuple):
+            _, _, _, offset, _, partition_max = requested
+        else:
+            offset, partition_max = requested.fetch_offset, requested.max_bytes
         log = replica.log
         end_offset = log.last_stable_offset if is_committed else log.high_watermark
         if offset == end_offset:
             return 0
-        recent = log.locate_recent(offset, partition_max, end_offset)
+        recent = log.locate_recent(offset, partition_max, end_offset) if min_bytes > 1 else None
         return min_bytes if recent is None else recent[2]
 
-    requested = dict(zip(found.replicas, found.asked, strict=True))
-    sizes = dict(zip(found.replicas, [each[5] for each in found.fetched], strict=True))
+    requested: dict[Replica, Any] = found.idle
+    sizes = dict.fromkeys(requested, 0)
+    for index, replica in enumerate(found.replicas):
+        requested[replica], sizes[replica] = found.asked[index], found.fetched[index][5]
     return context.node.replicas.wait_for_data(max_wait_ms, min_bytes, requested, sizes, available, complete)
 
 

@@ -8,8 +8,9 @@ parses the request, validates the batches and encodes the response except for th
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.leaders import name_leaders
@@ -105,13 +106,13 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
 def _validate(frame: Frame, context: RequestContext, batches: list[Produced], now_ms: int) -> list[_Append] | None:
     """Returns the appends, or None if a batch or its partition needs the general path."""
     replicas = context.node.replicas
-    find = replicas.find_by_id if context.api_version >= TOPIC_ID_VERSION else replicas.find
+    hosted: Mapping[Any, Replica] = replicas.by_id if context.api_version >= TOPIC_ID_VERSION else replicas.by_name
     found: list[_Append] = []
     latest_topic = settings = None
     size_max = earliest_min = latest_max = 0
     needs_keys, only_codec = False, None
     for topic, partition, codec, earliest, lacks_key, response_position, batch in batches:
-        replica = find(topic, partition)  # type: ignore[arg-type]
+        replica = hosted.get((topic, partition))
         if replica is None:
             return None
         if topic is not latest_topic or replica.settings is not settings:

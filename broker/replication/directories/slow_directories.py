@@ -11,6 +11,7 @@ Kafka has no counterpart: its request threads block on the disk.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import Callable
 from itertools import islice
@@ -22,6 +23,9 @@ SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_S: Final = 5.0
 """How long a directory counts as slow after its last slow write."""
+STARVED_SAMPLE_S: Final = 0.001
+"""How long a reading of the loop's CPU wait is reused. It takes longer than a small write, and the error is at most
+this."""
 STRETCH_S: Final = 0.005
 """How long the thread works before it reports results to the event loop."""
 
@@ -39,6 +43,7 @@ class SlowDirectories:
     def __init__(self, clock: Clock, starved: Starved) -> None:
         self._clock = clock
         self._starved = starved
+        self._sampled_s, self._starved_s = -math.inf, 0.0
         self.suspects: dict[str, float] = {}
         """Until when each directory is suspect. `slow` has the same for slow ones."""
         self.slow: dict[str, float] = {}
@@ -47,9 +52,11 @@ class SlowDirectories:
         """Returns the state for `after_write` on the same thread: the time, and the thread's CPU wait so far, or -1 if
         that is not needed."""
         before_s = self._clock.monotonic()
-        if self.suspects and _is_until(self.suspects, log_dir, before_s):
-            return before_s, self._starved()
-        return before_s, -1.0
+        if not (self.suspects and _is_until(self.suspects, log_dir, before_s)):
+            return before_s, -1.0
+        if before_s - self._sampled_s >= STARVED_SAMPLE_S:
+            self._sampled_s, self._starved_s = before_s, self._starved()
+        return before_s, self._starved_s
 
     def after_write(self, log_dir: str, before: tuple[float, float]) -> None:
         """Records how long a write took. Call this on the loop's thread."""

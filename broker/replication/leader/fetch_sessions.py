@@ -181,27 +181,15 @@ class FetchSession:
                     gone.caught_up.leave()
         return is_changed
 
-    def asked(self) -> list[Asked]:
-        """Returns a consumer's request for each partition."""
-        return [
-            (
-                each.key[0],
-                each.partition,
-                each.current_leader_epoch,
-                each.fetch_offset,
-                each.log_start_offset,
-                each.max_bytes,
-            )
-            for each in self.awake.values()
-        ]
-
     def news(self, fetched: Iterable[Fetched]) -> list[Fetched]:
-        """Returns the fetched data of awake partitions that is new to the consumer."""
-        return [
-            each
-            for known, each in zip(self.awake.values(), fetched, strict=True)
-            if each[5] or known.high_watermark != each[2] or known.leader_log_start_offset != each[4]
-        ]
+        """Returns the fetched data that is new to the consumer."""
+        news = []
+        for each in fetched:
+            topic, partition, high_watermark, _, log_start_offset, size, _ = each
+            known = self.partitions[topic, partition]  # type: ignore[index]
+            if size or known.high_watermark != high_watermark or known.leader_log_start_offset != log_start_offset:
+                news.append(each)
+        return news
 
     @property
     def resting(self) -> list[CaughtUpFollower]:

@@ -13,11 +13,16 @@ from typing import Any
 import pytest
 
 from broker.api.dispatch import ServedApi
+from protocol.errors import ErrorCode
+from protocol.messages.fetch import FetchRequest
+from protocol.messages.produce import ProduceRequest
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
 from protocol.records.walk import NATIVE
 from tests.support.needs import needs
 from tests.support.wire import frame
-from tests.unit.broker.api.fast_path.random_requests import FETCH_VERSIONS, PRODUCE_VERSIONS, Requests, told
-from tests.unit.broker.api.fast_path.twins import Time, Twin, twins
+from tests.unit.broker.api.fast_path.random_requests import FETCH_VERSIONS, PRODUCE_VERSIONS, WAIT_MS, Requests, told
+from tests.unit.broker.api.fast_path.twins import NOW_MS, Time, Twin, twins
 
 REQUESTS = 600
 """For each pair of nodes."""
@@ -101,3 +106,60 @@ async def test_they_end_as_all_others(
     least = REQUESTS // (15 if drawn.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
     assert min(counts["produce"], counts["fetch"]) > least, counts
     record_property("drawn", {"requests": sent, **counts})
+
+
+async def test_a_session_of_many_idle_partitions_takes_the_fast_path(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    needs(NATIVE, "the C extension (tools/build_native.py)")
+    monkeypatch.setattr("broker.api.handlers.fetch_fast_path.READ_AT_ONCE", 1)
+    counts: Counter[str] = Counter()
+    async with twins(tmp_path, monkeypatch, Time(), is_secured=False) as (short, general):
+        count_short(short, counts)
+
+        async def fetch_both(request: FetchRequest, produced: ProduceRequest | None = None) -> list[tuple[int, ...]]:
+            responses = []
+            for twin in short, general:
+                if produced is None:
+                    responses.append(await twin.ask(frame(request, 12)))
+                else:
+                    response, _, has_expired = await twin.pass_through(frame(request, 12), frame(produced, 12))
+                    assert not has_expired
+                    responses.append(response)
+            assert responses[0] == responses[1] and list(short.state()) == list(general.state())
+            decoded = told(responses[0], request, 12)
+            request.session_id, request.session_epoch = decoded.session_id, request.session_epoch + 1
+            request.topics = []
+            return [
+                (each.partition_index, each.error_code, each.high_watermark, each.log_start_offset)
+                for topic in decoded.responses
+                for each in topic.partitions
+            ]
+
+        def at_offset(offset: int, *partitions: int) -> list[FetchRequest.FetchTopic]:
+            wanted = [
+                FetchRequest.FetchPartition(partition=each, fetch_offset=offset, partition_max_bytes=1000)
+                for each in partitions
+            ]
+            return [FetchRequest.FetchTopic(topic="usual", partitions=wanted)]
+
+        request = FetchRequest(max_wait_ms=WAIT_MS, min_bytes=1, session_epoch=0, topics=at_offset(0, 0, 1, 2))
+        assert len(await fetch_both(request)) == 3
+        assert await fetch_both(request) == []
+
+        data = ProduceRequest.PartitionProduceData(index=1, records=build_batch([Record(0, NOW_MS, None, b"v")]))
+        produced = ProduceRequest(
+            acks=1, topic_data=[ProduceRequest.TopicProduceData(name="usual", partition_data=[data])]
+        )
+        assert await fetch_both(request, produced) == [(1, 0, 1, 0)]
+        request.topics = at_offset(1, 1)
+        assert await fetch_both(request) == []
+
+        for twin in short, general:
+            twin.node.replicas.replica("usual", 1).delete_records(1)
+        assert await fetch_both(request) == [(1, 0, 1, 1)]
+        assert counts["fetch"] == 4
+
+        request.topics = at_offset(0, 2)
+        request.topics[0].partitions[0].current_leader_epoch = 7
+        assert await fetch_both(request) == [(2, ErrorCode.UNKNOWN_LEADER_EPOCH, -1, -1)]

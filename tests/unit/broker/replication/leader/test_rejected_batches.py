@@ -66,7 +66,7 @@ async def test_the_topic_was_not_known_yet(node: MiniNode, client: WireClient) -
 async def test_the_topic_was_not_known_yet_by_its_id(node: MiniNode, client: WireClient) -> None:
     """As above; the id is asked for before the topic has come to this broker."""
     topic_id = await node.create_topic("t")
-    hosted = node.replicas._by_name.pop(("t", 0))
+    hosted = node.replicas.by_name.pop(("t", 0))
 
     async def code_of(sequence: int) -> int:
         asked = produce_request({("t", 0): numbered(sequence)}, acks=1)
@@ -75,7 +75,7 @@ async def test_the_topic_was_not_known_yet_by_its_id(node: MiniNode, client: Wir
         return response.responses[0].partition_responses[0].error_code
 
     assert await code_of(0) == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    node.replicas._by_name["t", 0] = hosted
+    node.replicas.by_name["t", 0] = hosted
     assert [await code_of(each) for each in (1, 0, 1)] == [ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, 0]
 
 
