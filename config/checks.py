@@ -11,7 +11,7 @@ import ipaddress
 import re
 from collections.abc import Iterator
 
-from config import authorizer, tiered_storage
+from config import authorizer, tiered_storage, tiered_topics
 from config.assignors import SERVED_ASSIGNORS, unserved_assignors
 from config.authorizer import CLASS, STANDARD, allows_without_acl, has_authorizer, super_users
 from config.definition import ConfigError, ConfigKey, Effect
@@ -75,6 +75,7 @@ def relation_problems(config: NodeConfig) -> list[str]:
         _selector_problems,
         authorizer.problems,
         tiered_storage.problems,
+        tiered_topics.problems,
     )
     return [problem for part in parts for problem in part(config)]
 
@@ -177,6 +178,7 @@ def unknown_keys(config: NodeConfig) -> list[str]:
         name
         for name in config.original
         if not (find_key(name) or refused_unknown(name) or tiered_storage.find_plugin_key(name, prefix))
+        and not tiered_topics.is_metadata_key(name, config.remote_log_metadata_manager_impl_prefix)
     )
 
 

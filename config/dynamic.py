@@ -15,6 +15,7 @@ from enum import IntEnum
 from functools import cached_property
 from typing import NamedTuple
 
+from config import tiered_topics
 from config.broker_changes import (
     alternatives,
     check_key,
@@ -37,7 +38,7 @@ from config.definition import (
     as_list,
     format_value,
 )
-from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, REFUSALS, TOPIC_KEYS
+from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
 
 _MS_PER_HOUR = 60 * 60 * 1000
@@ -192,17 +193,8 @@ class ConfigLayers:
         shortest, longest = values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]
         if as_int(shortest) > as_int(longest):
             raise ConfigError(f"min.compaction.lag.ms ({shortest}) must not be above max.compaction.lag.ms ({longest})")
-        is_tiered = values["remote.storage.enable"]
-        was_tiered = self.topic_values(old_overrides or {})["remote.storage.enable"]
-        if is_tiered and not was_tiered:
-            raise ConfigError(f"remote.storage.enable = true: {REFUSALS['remote-storage']}")
-        if is_tiered and "compact" in as_list(values["cleanup.policy"]):
-            raise ConfigError("a topic with remote.storage.enable = true cannot be compacted")
-        if was_tiered and not is_tiered and not values["remote.log.delete.on.disable"]:
-            raise ConfigError(
-                "without remote.storage.enable the topic loses its records in remote storage: set "
-                "remote.log.delete.on.disable = true to confirm this"
-            )
+        was_tiered = bool(self.topic_values(old_overrides or {})[tiered_topics.ENABLE])
+        tiered_topics.check_topic(values, was_tiered=was_tiered, config=self.effective)
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
         """Raises ConfigError unless this broker can run with these dynamic settings, per-broker or cluster-wide, in

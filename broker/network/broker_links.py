@@ -1,10 +1,11 @@
-"""Connections between brokers for transactions and share groups.
+"""Connections between brokers for transactions, share groups and tiered storage.
 
 Counterpart: NetworkUtils.buildNetworkClient, as used by AddPartitionsToTxnManager and TransactionMarkerChannelManager.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -14,6 +15,7 @@ from broker.network.reachability import OnAttempt
 from client.credentials.outgoing import OPEN, Outgoing
 from config.node_config import NodeConfig
 from protocol.apis import PRODUCE
+from protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
     from broker.network.peer import Peer
@@ -45,6 +47,32 @@ class BrokerLinks:
             security=self._security,
         )
         return Peer(endpoint.host, endpoint.port, settings, self._clock, self._random, self._on_attempt)
+
+
+class BrokerConnections:
+    """One connection per broker, which is replaced when the broker's address changes."""
+
+    def __init__(self, endpoint_of: Callable[[int], Endpoint | None], connect: Callable[[Endpoint], Peer]) -> None:
+        self._endpoint_of = endpoint_of
+        self._connect = connect
+        self._peers: dict[int, tuple[Endpoint, Peer]] = {}
+
+    def to(self, broker_id: int) -> Peer:
+        """Raises ApiError if the broker has no address."""
+        endpoint = self._endpoint_of(broker_id)
+        if endpoint is None:
+            raise ApiError(ErrorCode.LEADER_NOT_AVAILABLE)
+        known = self._peers.get(broker_id)
+        if known is None or known[0] != endpoint:
+            if known is not None:
+                known[1].close()
+            known = self._peers[broker_id] = endpoint, self._connect(endpoint)
+        return known[1]
+
+    def close(self) -> None:
+        for _, peer in self._peers.values():
+            peer.close()
+        self._peers.clear()
 
 
 def to_coordinators(
@@ -82,3 +110,10 @@ def for_dead_letters(
 ) -> BrokerLinks:
     """Connections to the brokers that lead the dead letter topics of share groups."""
     return BrokerLinks(f"broker-{config.node_id}-dead-letters", config, clock, random, on_attempt, security)
+
+
+def for_tiered_storage(
+    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
+) -> BrokerLinks:
+    """Connections to the leaders of `__remote_log_metadata`, and of the tiered partitions that this broker follows."""
+    return BrokerLinks(f"broker-{config.node_id}-tiered-storage", config, clock, random, on_attempt, security)

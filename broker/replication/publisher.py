@@ -39,7 +39,7 @@ from broker.metadata.topics_delta import LocalReplicaChanges, TopicsDelta
 from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
-from broker.replication.topic_settings import TopicSettings, topic_settings
+from broker.replication.topic_settings import TopicSettings, effective_overrides, topic_settings
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
@@ -135,7 +135,7 @@ class ReplicaPublisher:
     def log_config(self, topic: str) -> LogConfig:
         """Returns the configuration with which to open a log at the start, as far as the metadata is known by then.
         Every log counts as tiered until it is hosted, because the opposite assumption cannot be undone."""
-        return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True)
+        return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         self._image = image
@@ -228,7 +228,7 @@ class ReplicaPublisher:
     # Configuration.
 
     def _settings_of(self, topic: str) -> TopicSettings:
-        overrides = self._image.configs.of_topic(topic)
+        overrides = effective_overrides(topic, self._image.configs.of_topic(topic))
         key = tuple(sorted(overrides.items()))
         settings = self._settings.get(key)
         if settings is None:
@@ -308,9 +308,9 @@ class ReplicaPublisher:
         state = Partition(name, wanted.topic_id, self._node_id)
         settings = self._settings_of(name.topic)
         partition_log.update_config(settings.log_config)
-        if settings.log_config.is_tiered and self._tiered_throttle.is_due(name.topic, self._clock.monotonic()):
+        if settings.log_config.is_start_frozen and self._tiered_throttle.is_due(name.topic, self._clock.monotonic()):
             logger.warning(
-                "%s has remote.storage.enable=true, and tiered storage is not supported: its records in remote "
+                "%s has remote.storage.enable=true, but this node has no barnabas.tiered.url: its records in remote "
                 "storage cannot be read, and retention deletes none of its local ones",
                 name.topic,
             )

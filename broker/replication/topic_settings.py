@@ -13,7 +13,9 @@ import msgspec
 from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
+from config.tiered_topics import copy_lag, local_retention
 from protocol.records.compression import CompressionType
+from protocol.topic_names import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from storage.log_config import LogConfig
 from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
 
@@ -42,6 +44,17 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     min_insync_replicas: int
     is_synced: bool
     """Whether flush.messages is 1. Then nothing counts before it is on disk."""
+
+
+def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str, str]:
+    """Returns the topic's overrides, with the ones that the broker's own topics need."""
+    if topic == REMOTE_LOG_METADATA_TOPIC:
+        # A local segment is deleted once the record of its copy is committed, so no power failure may lose that record.
+        required = {"flush.messages": "1", "remote.storage.enable": "false"}
+        return {"retention.bytes": "-1", "retention.ms": "-1", **overrides, **required}
+    if topic in INTERNAL_TOPICS and "remote.storage.enable" in overrides:
+        return {**overrides, "remote.storage.enable": "false"}
+    return overrides
 
 
 def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicSettings:
@@ -97,6 +110,12 @@ def _log_config(values: Mapping[str, ConfigValue], node: NodeConfig) -> LogConfi
         is_compacted="compact" in policies,
         deletes_old_segments="delete" in policies,
         is_tiered=bool(values["remote.storage.enable"]),
+        has_remote_store=node.is_tiering_enabled,
+        local_retention_bytes=local_retention(values, "bytes"),
+        local_retention_ms=local_retention(values, "ms"),
+        is_copy_disabled=bool(values["remote.log.copy.disable"]),
+        copy_lag_bytes=copy_lag(values, "bytes"),
+        copy_lag_ms=copy_lag(values, "ms"),
         delete_retention_ms=as_int(values["delete.retention.ms"]),
         min_compaction_lag_ms=as_int(values["min.compaction.lag.ms"]),
         max_compaction_lag_ms=as_int(values["max.compaction.lag.ms"]),

@@ -5,24 +5,18 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final, NamedTuple
 
 from broker.metadata.image import ConfigResource, ResourceType
-from broker.metadata.registrations import Endpoint
-from broker.network.peer import Peer
-from broker.replication.leader.delayed import DelayedProduce
-from broker.replication.replica import ACKS_ALL, Replica
+from broker.network.broker_links import BrokerConnections
+from broker.replication.leader.internal_producer import TIMEOUT_MS, InternalProducer
 from broker.sharing.context import SharingContext
 from config.dead_letters import ENABLE, problem_with_topic
 from config.definition import as_int
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
-from protocol.messages.produce import ProduceRequest, ProduceResponse
-from storage.validation import prepare_append
 
-TIMEOUT_MS: Final = 25_000
 _NEW_TOPIC: Final = {ENABLE: "true", "message.timestamp.type": "CreateTime"}
 _CONTENT_ERRORS: Final = frozenset(
     {ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE}
@@ -51,7 +45,7 @@ class DeadLetterTopics:
 
     def __init__(self, context: SharingContext) -> None:
         self._context = context
-        self._peers: dict[int, tuple[Endpoint, Peer]] = {}
+        self._producer = InternalProducer(context.replicas, BrokerConnections(context.endpoint_of, context.connect))
 
     async def destination(self, name: str, source_partition: int) -> Destination:
         if name not in self._context.image().topics.by_name:
@@ -68,20 +62,14 @@ class DeadLetterTopics:
         return Destination(name, topic.id, partition, leader_id, as_int(values["max.message.bytes"]))
 
     async def produce(self, destination: Destination, batch: bytes) -> None:
-        replica = self._context.replicas.find_by_id(destination.topic_id, destination.partition)
+        topic, topic_id, partition, leader_id, _ = destination
         try:
-            if replica is not None and replica.state.is_leader:
-                code = await self._append(replica, batch)
-            else:
-                code = await self._send(destination, batch)
+            await self._producer.produce(topic, topic_id, partition, leader_id, batch)
         except ApiError as error:
-            code = error.code
-        _check(code, f"topic {destination.topic} refuses them")
+            _check(error.code, f"topic {topic} refuses them")
 
     def close(self) -> None:
-        for _, peer in self._peers.values():
-            peer.close()
-        self._peers.clear()
+        self._producer.close()
 
     def _check_rules(self, name: str, *, is_enabled: bool | None) -> None:
         config = self._context.layers().effective
@@ -98,39 +86,6 @@ class DeadLetterTopics:
         for result in response.topics:
             if result.error_code not in _CREATED:
                 _check(ErrorCode(result.error_code), f"{name!r} cannot be created: {result.error_message}")
-
-    async def _append(self, replica: Replica, batch: bytes) -> ErrorCode:
-        now_ms, leader_epoch = self._context.clock.wall_ms(), replica.state.leader_epoch
-        appended = replica.append_or_enqueue(
-            prepare_append(batch, replica.settings.rules, now_ms=now_ms), ACKS_ALL, now_ms
-        )
-        info = (await appended).info if isinstance(appended, asyncio.Future) else appended
-        if not replica.leads_in(leader_epoch):
-            return ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if replica.log.high_watermark > info.last_offset:
-            return replica.state.acknowledgement
-        outcomes: list[ErrorCode] = []
-        delayed = DelayedProduce(asyncio.get_running_loop(), TIMEOUT_MS / 1000)
-        delayed.wait_for(replica.high_watermark_waiters, info.last_offset + 1, outcomes.append)
-        await delayed.future
-        return outcomes[0]
-
-    async def _send(self, destination: Destination, batch: bytes) -> ErrorCode:
-        endpoint = self._context.endpoint_of(destination.leader_id)
-        if endpoint is None:
-            return ErrorCode.LEADER_NOT_AVAILABLE
-        known = self._peers.get(destination.leader_id)
-        if known is None or known[0] != endpoint:
-            if known is not None:
-                known[1].close()
-            known = self._peers[destination.leader_id] = endpoint, self._context.connect(endpoint)
-        partition = ProduceRequest.PartitionProduceData(index=destination.partition, records=batch)
-        topic = ProduceRequest.TopicProduceData(
-            name=destination.topic, topic_id=destination.topic_id, partition_data=[partition]
-        )
-        response = await known[1].send(ProduceRequest(acks=ACKS_ALL, timeout_ms=TIMEOUT_MS, topic_data=[topic]))
-        assert isinstance(response, ProduceResponse)
-        return ErrorCode(response.responses[0].partition_responses[0].error_code)
 
 
 def _check(code: ErrorCode, problem: str) -> None:

@@ -1,1 +1,9 @@
-"""Tiered storage (KIP-405). A node without it imports nothing from here."""
+"""Tiered storage (KIP-405): closed segments are copied to an object store, and read from there once they are gone
+locally. A node without an object store imports nothing from here.
+
+    manager                              schedules all work; the rest of the broker knows it as a `RemoteTier`
+    metadata_topic, metadata_reader      `__remote_log_metadata`, the only list of remote segments
+    copying, deletion                    the leader's work
+    reading, fetches, follower_start     reads for consumers, and the start of a follower after the remote part
+    storage_manager                      all access to the object store
+"""

@@ -1,14 +1,14 @@
 """ListOffsets (API key 2), versions 1-11: looks up offsets by timestamp or by a special value.
 
     -1  latest: the high watermark, or the last stable offset for read_committed
-    -2  earliest; -4 earliest local (version 8), which is the same because all data is local
+    -2  earliest; -4 earliest local (version 8), which is later only in a tiered log
     -3  the first record with the largest timestamp (version 7)
-    -5  latest tiered (version 9), -6 earliest pending upload (version 11): there is no tiered data
+    -5  latest tiered (version 9), -6 earliest pending upload (version 11): -1 if nothing is in remote storage
      t  the first record at or after the timestamp, -1 if there is none
 
 A consumer never gets an offset beyond its readable end. After an election, the high watermark may be lower than the
 previous leader reported. Until it reaches the start of the leader epoch, the latest offset and offsets beyond it are
-OFFSET_NOT_AVAILABLE (KIP-207). Timestamp searches read from disk, on executors.
+OFFSET_NOT_AVAILABLE (KIP-207). Timestamp searches read from disk, on executors, or from remote storage.
 
 Counterpart: ReplicaManager.fetchOffset, Partition.fetchOffsetForTimestamp; KIP-79, KIP-734, KIP-405, KIP-1005,
 KIP-1023.
@@ -21,7 +21,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Sequence
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.time_slicing import slices
@@ -32,6 +32,9 @@ from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from storage.log import NO_TIMESTAMP, TimestampAndOffset
+
+if TYPE_CHECKING:
+    from broker.replication.remote_tier import RemoteReader
 
 logger = logging.getLogger(__name__)
 
@@ -56,6 +59,7 @@ CONSUMER_ID: Final = -1
 DEBUGGING_ID: Final = -2
 READ_COMMITTED: Final = 1
 PARTITIONS_AT_ONCE: Final = 1000
+TIMEOUT_MAX_MS: Final = 2**31 - 1
 SEARCHES_AT_ONCE: Final = 100
 LEADER_EPOCH_VERSION: Final = 4
 OFFSET_NOT_AVAILABLE_VERSION: Final = 5
@@ -161,7 +165,7 @@ class _OffsetResults:
                 if requested.timestamp < 0 and version < _SINCE_VERSION.get(requested.timestamp, version + 1):
                     raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
                 replica = self._context.node.replicas.replica(topic.name, requested.partition_index)
-                search = _look_up(replica, self.request, requested, response, version)
+                search = _look_up(replica, self.request, requested, response, self._context)
                 if search is not None:
                     self.searches.append(search)
             except ApiError as error:
@@ -191,10 +195,14 @@ def _find_duplicates(request: ListOffsetsRequest) -> dict[tuple[str, int], bool]
 
 
 def _look_up(
-    replica: Replica, request: ListOffsetsRequest, requested: PartitionRequest, response: PartitionResult, version: int
+    replica: Replica,
+    request: ListOffsetsRequest,
+    requested: PartitionRequest,
+    response: PartitionResult,
+    context: RequestContext,
 ) -> _Search | None:
     """Fills in the result from memory, or returns the search to run."""
-    timestamp = requested.timestamp
+    timestamp, version = requested.timestamp, context.api_version
     replica.check_epoch(requested.current_leader_epoch, leader_only=request.replica_id != DEBUGGING_ID)
     is_client = request.replica_id == CONSUMER_ID
     replica_log = replica.log
@@ -212,27 +220,53 @@ def _look_up(
                 raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
             _fill(response, TimestampAndOffset(NO_TIMESTAMP, end_offset, replica.state.leader_epoch), version)
         case -2 | -4:
-            # A consumer can begin only at a local record, and a follower must learn the true start of a tiered log.
-            _fill(response, replica_log.earliest_offset(is_local=is_client or timestamp == -4), version)
+            # Without a store a consumer can begin only at a local record, but a follower must learn the true start.
+            is_local = timestamp == EARLIEST_LOCAL or (is_client and not replica_log.config.has_remote_store)
+            _fill(response, replica_log.earliest_offset(is_local=is_local), version)
         case -5 | -6:
-            _fill(response, _NOTHING_TIERED, version)
+            _fill(response, _tiered_offset(replica, timestamp, context), version)
         case _:
             return _Search(replica, requested, response, end_offset, is_behind)
     return None
 
 
+def _remote_reader(replica: Replica, context: RequestContext) -> RemoteReader | None:
+    tier = context.node.replicas.remote_tier
+    return tier.reader if tier is not None and replica.log.config.is_tiered else None
+
+
+def _tiered_offset(replica: Replica, timestamp: int, context: RequestContext) -> TimestampAndOffset:
+    reader, replica_log = _remote_reader(replica, context), replica.log
+    if reader is None:
+        return _NOTHING_TIERED
+    offset = reader.tiered_end_offset(replica)
+    if timestamp == LATEST_TIERED:
+        offset = None if offset is None else offset - 1
+    elif offset is None and not replica_log.is_remote(replica_log.log_start_offset):
+        offset = replica_log.log_start_offset
+    if offset is None:
+        return _NOTHING_TIERED
+    return TimestampAndOffset(NO_TIMESTAMP, offset, replica_log.leader_epochs.epoch_for_offset(offset))
+
+
 async def _search_all(responses: _OffsetResults, context: RequestContext) -> ListOffsetsResponse:
+    timeout_ms = responses.request.timeout_ms or context.node.config.remote_list_offsets_request_timeout_ms
+    remote_deadline = asyncio.get_running_loop().time() + min(timeout_ms, TIMEOUT_MAX_MS) / 1000
     for searches in slices(responses.searches, SEARCHES_AT_ONCE):
-        await _search_some(searches, context)
+        await _search_some(searches, remote_deadline, context)
     return responses.response
 
 
-async def _search_some(searches: Sequence[_Search], context: RequestContext) -> None:
+async def _search_some(searches: Sequence[_Search], remote_deadline: float, context: RequestContext) -> None:
     executor = context.node.executor
-    futures = []
+    futures: list[asyncio.Future[TimestampAndOffset | None]] = []
     for search in searches:
-        lane = executor.lane(f"{search.replica.log.log_dir}:read", READ_THREADS)
-        futures.append(lane.run(_search(search)))
+        reader = _remote_reader(search.replica, context)
+        if reader is None:
+            futures.append(executor.lane(f"{search.replica.log.log_dir}:read", READ_THREADS).run(_search(search)))
+        else:
+            futures.append(asyncio.ensure_future(_search_tiered(search, reader, remote_deadline)))
+            futures[-1].add_done_callback(_mark_retrieved)
     for search, future in zip(searches, futures, strict=True):
         try:
             _fill_found(search, await future, context.api_version)
@@ -251,6 +285,22 @@ def _search(search: _Search) -> Callable[[], TimestampAndOffset | None]:
     if search.requested.timestamp == MAX_TIMESTAMP:
         return lambda: replica_log.offset_of_max_timestamp(max_decompressed_bytes=limit)
     return lambda: replica_log.offset_for_timestamp(search.requested.timestamp, max_decompressed_bytes=limit)
+
+
+async def _search_tiered(search: _Search, reader: RemoteReader, deadline: float) -> TimestampAndOffset | None:
+    try:
+        async with asyncio.timeout_at(deadline):
+            if search.requested.timestamp == MAX_TIMESTAMP:
+                return await reader.offset_of_max_timestamp(search.replica)
+            return await reader.offset_for_timestamp(search.replica, search.requested.timestamp)
+    except TimeoutError:
+        raise ApiError(ErrorCode.REQUEST_TIMED_OUT) from None
+
+
+def _mark_retrieved(future: asyncio.Future[TimestampAndOffset | None]) -> None:
+    """Keeps asyncio from logging the error of a search whose client has disconnected."""
+    if not future.cancelled():
+        future.exception()
 
 
 def _fill_found(search: _Search, found: TimestampAndOffset | None, version: int) -> None:

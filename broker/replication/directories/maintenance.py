@@ -170,6 +170,8 @@ async def delete_old_segments(manager: ReplicaManager, replicas: Sequence[Replic
             except StorageError as error:
                 replica.storage_failed(error)
             replica.wake_followers()
+            if replica.log.config.is_tiered and not replica.is_stopped:
+                manager.maybe_flush(replica)  # Retention may have rolled a segment, which must be synced to go.
         await asyncio.sleep(0)
 
 

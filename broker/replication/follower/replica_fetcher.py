@@ -55,6 +55,7 @@ PATIENCE_S: Final = 0.05
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
 """How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
+REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
 """How long other partitions wait for those that are being synced."""
 
@@ -81,6 +82,8 @@ class ReplicaFetcher:
         self._is_interrupted = False
         self._is_closing = False
         self._idle: asyncio.Future[None] | None = None
+        self._remote_lookups: dict[FetchState, asyncio.Task[None]] = {}
+        """They run beside the fetch loop, so that a slow object store delays no other partition."""
         self._task = self._loop.create_task(self._run(), name=str(self))
 
     def __str__(self) -> str:
@@ -128,6 +131,8 @@ class ReplicaFetcher:
         try:
             await self._run_iteration()
         finally:
+            for lookup in self._remote_lookups.values():
+                lookup.cancel()
             if self._connection is not None:
                 self._connection.close()
 
@@ -160,6 +165,9 @@ class ReplicaFetcher:
         machine, now_s = self.machine, self._clock.monotonic()
         for state in machine.cuts(now_s):
             await self._truncate(state)
+        for state in machine.moved(now_s):
+            if state not in self._remote_lookups and len(self._remote_lookups) < REMOTE_LOOKUPS_MAX:
+                self._remote_lookups[state] = self._loop.create_task(self._look_up_remote(state))
         states = machine.look_ups(now_s)
         if states:
             await self._look_up(states)
@@ -276,6 +284,22 @@ class ReplicaFetcher:
                 start.offset,
                 end.offset,
             )
+
+    async def _look_up_remote(self, state: FetchState) -> None:
+        replica, tier = _replica(state), self._manager.remote_tier
+        assert tier is not None
+        try:
+            remote = await tier.remote_prefix(replica, self.leader_id, state.leader_epoch)
+        except Exception as error:
+            code = error.code if isinstance(error, ApiError) else ErrorCode.UNKNOWN_SERVER_ERROR
+            cause = f"has records in remote storage that this follower cannot start after: {code.name}"
+            detail = f", {replica.topic_partition} among them ({error!r})"
+            self._peer_errors.report((self, "remote", code), f"broker {self.leader_id}", cause, detail=detail)
+            self.machine.look_up_failed(state, code, self._clock.monotonic())
+        else:
+            self.machine.found_remote(state, remote, self._clock.monotonic())
+        del self._remote_lookups[state]
+        self._wake()
 
     async def _offsets(
         self, states: Sequence[FetchState], timestamp: int
@@ -397,7 +421,9 @@ class ReplicaFetcher:
         try:
             await self._lower_checkpoint(replica, cut)
             if self.machine.is_current(state):
-                await replica.truncate_as_follower(cut.offset, state.leader_epoch, is_whole=cut.is_whole)
+                await replica.truncate_as_follower(
+                    cut.offset, state.leader_epoch, is_whole=cut.is_whole, remote=cut.remote
+                )
         except (ApiError, StorageError) as error:
             if self._manager.failure_throttle.is_due(replica.topic_partition, self._clock.monotonic()):
                 logger.error("%s cannot be truncated: %s", replica.topic_partition, error)

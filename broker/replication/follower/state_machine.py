@@ -2,6 +2,7 @@
 
     FETCHING        fetches from the log end offset; a request lists the partition only if it has changed
     OUT_OF_RANGE    the leader lacks that offset, so its log start and end offsets must be looked up
+    MOVED           the leader has that offset in remote storage only, so the end of that part must be looked up
     TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
     FENCED          the leader's epoch is newer than this node's metadata; waits to be added again
 
@@ -30,6 +31,7 @@ from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from storage.leader_epochs import LeaderEpochs
+from storage.log import RemotePrefix
 from storage.log_config import LogConfig
 
 FIRST_BACKOFF_S: Final = 0.02
@@ -192,6 +194,7 @@ class FetchPhase(Enum):
     OUT_OF_RANGE = 1
     TRUNCATING = 2
     FENCED = 3
+    MOVED = 4
 
 
 class Truncation(NamedTuple):
@@ -199,6 +202,8 @@ class Truncation(NamedTuple):
 
     offset: int
     is_whole: bool = False
+    remote: RemotePrefix | None = None
+    """The part before `offset` that stays in remote storage."""
 
 
 class FetchState:
@@ -315,7 +320,7 @@ class FetcherStateMachine:
 
     def _touch(self, state: FetchState) -> None:
         self._changed[state.key] = None
-        if state.phase in (FetchPhase.TRUNCATING, FetchPhase.OUT_OF_RANGE):
+        if state.phase in (FetchPhase.TRUNCATING, FetchPhase.OUT_OF_RANGE, FetchPhase.MOVED):
             self._needing_recovery[state.key] = None
 
     # Next actions.
@@ -326,6 +331,10 @@ class FetcherStateMachine:
     def look_ups(self, now_s: float) -> list[FetchState]:
         """Returns the partitions for which the leader has to be asked where its log begins and ends."""
         return self._states_in_phase(FetchPhase.OUT_OF_RANGE, now_s)
+
+    def moved(self, now_s: float) -> list[FetchState]:
+        """Returns the partitions whose remote part has to be looked up."""
+        return self._states_in_phase(FetchPhase.MOVED, now_s)
 
     def _states_in_phase(self, phase: FetchPhase, now_s: float) -> list[FetchState]:
         states = [self._states[key] for key in self._needing_recovery]
@@ -465,6 +474,8 @@ class FetcherStateMachine:
                 )
             case ErrorCode.OFFSET_OUT_OF_RANGE:
                 state.phase = FetchPhase.OUT_OF_RANGE
+            case ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE if _uses_remote_storage(state.replica.log.config):
+                state.phase = FetchPhase.MOVED
             case ErrorCode.FENCED_LEADER_EPOCH:
                 state.phase = FetchPhase.FENCED
             case _:
@@ -533,6 +544,18 @@ class FetcherStateMachine:
             self.pause(state, now_s)
         self._touch(state)
 
+    def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
+        """Continues after the remote part. Without one, the next fetch shows what has changed at the leader."""
+        if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
+            return
+        self._needing_recovery.pop(state.key, None)
+        if remote is None:
+            state.resume()
+            self.pause(state, now_s)
+        else:
+            state.truncate(Truncation(remote.end_offset, is_whole=True, remote=remote))
+        self._touch(state)
+
     def look_up_failed(self, state: FetchState, code: ErrorCode, now_s: float) -> None:
         if self.is_current(state):
             if code == ErrorCode.FENCED_LEADER_EPOCH:
@@ -553,6 +576,10 @@ class FetcherStateMachine:
 def backoff_s(failures: int, max_s: float) -> float:
     """Returns how long to pause after one more failure."""
     return min(FIRST_BACKOFF_S * 2.0 ** min(failures, 30), max_s)
+
+
+def _uses_remote_storage(config: LogConfig) -> bool:
+    return config.is_tiered and config.has_remote_store
 
 
 def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:

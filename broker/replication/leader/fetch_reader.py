@@ -32,6 +32,8 @@ from storage.failures import storage_error
 from storage.files import File
 from storage.log import Log
 from storage.log_slice import LogSlice
+from storage.readable_log import RemoteOffsetError
+from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager
@@ -84,7 +86,17 @@ class DiskLookup(NamedTuple):
 
 
 class FetchResult:
-    __slots__ = ("available", "cold", "failures", "is_urgent", "remaining_bytes", "requested", "responses", "size")
+    __slots__ = (
+        "available",
+        "cold",
+        "failures",
+        "is_urgent",
+        "remaining_bytes",
+        "remote_wait_ms",
+        "requested",
+        "responses",
+        "size",
+    )
 
     def __init__(self, remaining_bytes: int) -> None:
         self.remaining_bytes = remaining_bytes
@@ -92,8 +104,10 @@ class FetchResult:
         self.responses: PartitionResponses = []
         self.size = 0
         self.is_urgent = False
-        """Whether there is an error, a divergence or a preferred read replica, which must be returned without
-        waiting."""
+        """Whether there is an error, a divergence, a preferred read replica or remote records, which must be returned
+        without waiting."""
+        self.remote_wait_ms = 0
+        """How long the fetch may wait for remote reads in progress, even if its own timeout is shorter."""
         self.cold: list[DiskLookup] = []
         self.failures: list[tuple[Replica, StorageError]] = []
         """Failures on an executor, for the event loop to report."""
@@ -135,6 +149,11 @@ def read_all(
                 is_first_read,
                 wait,
             )
+        except RemoteOffsetError:
+            budget = min(requested.max_bytes, remaining_bytes)
+            data, size = _read_remote(manager, replica, params, requested, budget, min_one_batch, result, wait)
+            if is_first_read and not size and not result.size and manager.remote_tier is not None:
+                result.remote_wait_ms = manager.remote_tier.fetches.max_wait_ms
         except ApiError as error:
             data, size = error_partition_data(requested, error.code), 0
             result.is_urgent = result.is_urgent or error.code not in NOT_URGENT
@@ -186,6 +205,11 @@ def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchPara
         if recent is not None:
             return recent[2]
         found = partition_log.read(requested.fetch_offset, requested.max_bytes, max_offset=end_offset, wait=False)
+    except RemoteOffsetError:
+        tier = manager.remote_tier
+        if tier is None or params.is_from_follower:
+            return params.min_bytes
+        return params.min_bytes * tier.fetches.is_ready(replica, requested.fetch_offset, params.is_read_committed)
     except (ApiError, StorageError, BlockingIOError):
         return params.min_bytes
     return found.size if found.size or found.first_offset <= requested.fetch_offset else params.min_bytes
@@ -287,7 +311,7 @@ def _read(
         elif size:
             records = _records_of(found, log)
             if params.is_read_committed:
-                aborted = _aborted_transactions(log, requested.fetch_offset, found)
+                aborted = _as_response(log.aborted_in(found, requested.fetch_offset))
         elif params.is_read_committed:
             aborted = []
     if divergence is None and params.replica_id >= 0:
@@ -308,6 +332,53 @@ def _read(
         aborted_transactions=aborted,
         records=records,
     )
+    return data, size
+
+
+def _read_remote(
+    manager: ReplicaManager,
+    replica: Replica,
+    params: FetchParams,
+    requested: FetchPartition,
+    max_bytes: int,
+    min_one_batch: bool,
+    result: FetchResult,
+    is_on_executor: bool,
+) -> tuple[PartitionData, int]:
+    """Takes the records of a finished remote read. While it is in progress, the partition counts as having none."""
+    log, tier, offset = replica.log, manager.remote_tier, requested.fetch_offset
+    found = None
+    try:
+        if tier is None or params.is_from_follower:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
+        if not is_on_executor and offset < _end_offset(log, params):
+            limit = min(requested.max_bytes, params.max_bytes)
+            found = tier.fetches.poll(replica, offset, limit, params.is_read_committed)
+    except ApiError as error:
+        result.is_urgent = True
+        return error_partition_data(requested, error.code), 0
+    data = PartitionData(
+        partition_index=requested.partition,
+        high_watermark=log.high_watermark,
+        last_stable_offset=log.last_stable_offset,
+        log_start_offset=log.log_start_offset,
+        diverging_epoch=_NO_DIVERGENCE,
+        current_leader=_NO_LEADER,
+        snapshot_id=_NO_SNAPSHOT,
+        aborted_transactions=[] if params.is_read_committed else None,
+        records=b"",
+    )
+    size = 0
+    if found is not None and (min_one_batch or found.first_batch_size <= max_bytes):
+        size = min(found.size, max(max_bytes, found.first_batch_size))
+        records: Any = found.first_bytes(size) or b""
+        data.records = records
+        if params.is_read_committed:
+            data.aborted_transactions = _as_response(found.aborted)
+        tier.fetches.release(replica, offset, params.is_read_committed)
+        result.is_urgent = True  # As in Kafka, fetch.min.bytes does not hold back remote records.
+    result.requested[replica] = requested
+    result.available[replica] = size
     return data, size
 
 
@@ -373,10 +444,10 @@ def _divergence(replica: Replica, requested: FetchPartition) -> FetchResponse.Ep
     return None
 
 
-def _aborted_transactions(log: Log, fetch_offset: int, found: LogSlice) -> list[FetchResponse.AbortedTransaction]:
+def _as_response(aborted: Iterable[AbortedTransaction]) -> list[FetchResponse.AbortedTransaction]:
     return [
         FetchResponse.AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset)
-        for entry in log.aborted_in(found, fetch_offset)
+        for entry in aborted
     ]
 
 

@@ -59,7 +59,7 @@ def test_what_a_topic_may_not_set() -> None:
         checked.check_topic({"retention.ms": "-2"})
     with pytest.raises(ConfigError, match=r"max\.compaction\.lag\.ms"):
         checked.check_topic({"min.compaction.lag.ms": "5", "max.compaction.lag.ms": "4"})
-    with pytest.raises(ConfigError, match="remote storage"):
+    with pytest.raises(ConfigError, match=r"barnabas\.tiered\.url"):
         checked.check_topic({"remote.storage.enable": "true"})
 
 

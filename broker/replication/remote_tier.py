@@ -1,0 +1,82 @@
+"""The interface through which replicas and request handlers use `broker.tiering`, which most nodes never import."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from broker.environment.file_range import FileRange
+from storage.log import RemotePrefix, TimestampAndOffset
+from storage.transaction_index import AbortedTransaction
+
+if TYPE_CHECKING:
+    from broker.replication.replica import Replica
+
+
+class RemoteRecords(NamedTuple):
+    """Batches from remote storage. The first is whole, and the last may be cut off."""
+
+    ranges: Sequence[FileRange] = ()
+    size: int = 0
+    first_batch_size: int = 0
+    aborted: Sequence[AbortedTransaction] = ()
+
+    def first_bytes(self, size: int) -> list[FileRange]:
+        ranges = []
+        for each in self.ranges:
+            if size > 0:
+                ranges.append(FileRange(each.file, each.position, min(each.size, size), each.disk))
+            size -= each.size
+        return ranges
+
+    def read(self) -> bytes:
+        """Returns the bytes. This may wait for the disk."""
+        return b"".join(each.read(0, each.size) for each in self.ranges)
+
+
+class RemoteReader(Protocol):
+    """Its coroutines raise ApiError. A failure of the object store is KAFKA_STORAGE_ERROR, which clients retry."""
+
+    async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
+        """Reads from the batch that has the offset, up to the high watermark or the last stable offset."""
+        ...
+
+    async def offset_for_timestamp(self, replica: Replica, timestamp: int) -> TimestampAndOffset | None:
+        """Searches the whole log, remote and local."""
+        ...
+
+    async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None: ...
+
+    def tiered_end_offset(self, replica: Replica) -> int | None:
+        """Returns the first offset that is not copied, or None if nothing is. Raises ApiError while that is unknown."""
+        ...
+
+
+class RemoteFetches(Protocol):
+    """Remote reads for Fetch requests. A read outlives its request, and a later request takes the result."""
+
+    @property
+    def max_wait_ms(self) -> int: ...
+
+    def poll(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords | None:
+        """Returns the result of a finished read, or raises its ApiError. Otherwise starts the read if the limits allow,
+        and returns None. The replica's delayed fetches are woken when it ends."""
+        ...
+
+    def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...
+
+    def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
+        """Drops the result, which a response has taken."""
+        ...
+
+
+class RemoteTier(Protocol):
+    @property
+    def reader(self) -> RemoteReader: ...
+    @property
+    def fetches(self) -> RemoteFetches: ...
+
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
+        """Returns the remote part after which a follower continues, or None if the leader has all records locally.
+        Raises ApiError or OSError."""
+        ...

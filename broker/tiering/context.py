@@ -1,0 +1,69 @@
+"""The services of the node, and the state that the components of tiered storage share."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+
+from broker.cluster.channel import ForwardingChannel
+from broker.environment.environment import Clock, Executor, Random
+from broker.metadata.image import MetadataImage
+from broker.network.broker_links import BrokerConnections
+from broker.replication.replica_manager import READ_THREADS, ReplicaManager
+from config.dynamic import ConfigLayers
+from config.node_config import NodeConfig
+from storage.log import Log
+from storage.remote.partition_state import Lineage
+from storage.remote.segment_metadata import RemoteSegment
+
+
+@dataclass(eq=False, repr=False)
+class Guards:
+    """The conditions that other features put on changes to the object store. They are checked again every round."""
+
+    may_write: Callable[[], bool] = lambda: True
+    """Whether this broker may copy, expire and delete remote segments at all."""
+    may_delete: Callable[[RemoteSegment], bool] = lambda segment: True
+    """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at its `event_timestamp_ms`."""
+
+
+@dataclass(slots=True)
+class TopicCounters:
+    copy_requests: int = 0
+    copy_errors: int = 0
+    copy_bytes: int = 0
+    fetch_requests: int = 0
+    fetch_errors: int = 0
+    fetch_bytes: int = 0
+    delete_requests: int = 0
+    delete_errors: int = 0
+    follower_start_requests: int = 0
+    follower_start_errors: int = 0
+
+
+@dataclass(eq=False, repr=False, kw_only=True)
+class TieringContext:
+    replicas: ReplicaManager
+    clock: Clock
+    random: Random
+    executor: Executor
+    layers: Callable[[], ConfigLayers]
+    image: Callable[[], MetadataImage]
+    controller: ForwardingChannel
+    is_metadata_current: Callable[[], Awaitable[bool]]
+    """Waits until `image` has everything that the controller has committed. Returns False after a timeout."""
+    new_connections: Callable[[], BrokerConnections]
+    guards: Guards = field(default_factory=Guards)
+    counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
+
+    @property
+    def config(self) -> NodeConfig:
+        return self.layers().effective
+
+    def read_lane(self, log: Log) -> Executor:
+        return self.executor.lane(f"{log.log_dir}:read", READ_THREADS)
+
+
+def lineage_of(log: Log) -> Lineage:
+    return Lineage(log.leader_epochs.snapshot(), log.log_end_offset)

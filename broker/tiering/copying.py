@@ -1,0 +1,182 @@
+"""Copies the closed segments of the partitions that this broker leads, oldest first.
+
+    write COPY_STARTED -> upload the objects -> write COPY_FINISHED -> the reader applies it -> local retention
+
+So the metadata names every object before it exists, and a local segment outlives the record of its copy. Each attempt
+has a new id, because a write that timed out may still land. `deletion.py` removes the remains of failed attempts.
+
+Counterpart: RemoteLogManager.RLMCopyTask.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.metadata_topic import MetadataTopic, key_of
+from broker.tiering.quota import ByteQuota
+from broker.tiering.segment_files import KnownProducers, SegmentFiles, collect_files
+from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.work_queue import WorkQueue
+from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.ids import uuid_to_string
+from raft.log_throttle import LogThrottle
+from storage.log import Log
+from storage.log_config import LogConfig
+from storage.readable_log import floor_of
+from storage.remote.errors import StoreError
+from storage.remote.partition_state import Lineage
+from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
+from storage.segment import Segment
+
+logger = logging.getLogger(__name__)
+
+ERROR_INTERVAL_S: Final = 60.0
+
+
+class CopyLag(NamedTuple):
+    segments: int
+    size: int
+
+
+def uncopied_segments(log: Log) -> Sequence[Segment]:
+    """Returns the local segments from the first that is not completely copied. The last is the active one."""
+    segments = log.segments
+    return segments[floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) :]
+
+
+def copy_lag(log: Log) -> CopyLag:
+    closed = () if log.config.is_copy_disabled else uncopied_segments(log)[:-1]
+    return CopyLag(len(closed), sum(each.size for each in closed))
+
+
+def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> bool:
+    """Whether the first of the segments has reached remote.copy.lag.ms or .bytes. This may read its time index."""
+    if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
+        return True
+    # A timestamp in the future would otherwise hold back all later segments.
+    if config.copy_lag_ms > 0 and not 0 <= now_ms - segments[0].largest_timestamp() < config.copy_lag_ms:
+        return True
+    return 0 < config.copy_lag_bytes <= sum(each.size for each in segments[1:])
+
+
+class SegmentCopier:
+    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+        self._context = context
+        self._metadata = metadata
+        self._storage = storage
+        config = context.config
+        self.quota = ByteQuota(
+            lambda: context.config.remote_log_manager_copy_max_bytes_per_second,
+            config.remote_log_manager_copy_quota_window_num,
+            config.remote_log_manager_copy_quota_window_size_seconds,
+            context.clock,
+        )
+        self.queue = WorkQueue(
+            "a copy to remote storage", self._step, lambda: context.config.remote_log_manager_copier_thread_pool_size
+        )
+        self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+        self._producers: dict[Replica, KnownProducers] = {}
+        """Only for replicas that are in the queue after a successful copy."""
+
+    def schedule(self, replica: Replica) -> None:
+        if self._has_candidate(replica):
+            self.queue.add(replica)
+
+    def _has_candidate(self, replica: Replica) -> bool:
+        log = replica.log
+        if not replica.state.is_leader or replica.is_stopped or not log.config.is_tiered or log.config.is_copy_disabled:
+            return False
+        segments = log.segments
+        following = floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) + 1
+        return (
+            following < len(segments)
+            and segments[following].base_offset <= log.last_stable_offset
+            and self._metadata.is_loaded(key_of(replica))
+            and self._context.guards.may_write()
+        )
+
+    async def _step(self, replica: Replica) -> bool:
+        known = self._producers.pop(replica, None)
+        await self.quota.wait()
+        if not self._has_candidate(replica):
+            return False
+        try:
+            return await self._copy_next(replica, known)
+        except Exception as error:
+            if not replica.is_stopped:
+                self._report(replica, error)
+            return False
+
+    def _report(self, replica: Replica, error: Exception) -> None:
+        name = replica.topic_partition
+        self._context.counters[name.topic].copy_errors += 1
+        if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
+            is_expected = isinstance(error, StoreError | ApiError | StorageError | OSError)
+            message = "Error occurred while copying log segments of partition %s, which stay on the local disk: %s"
+            logger.error(message, name, error, exc_info=None if is_expected else error)
+
+    async def _copy_next(self, replica: Replica, known: KnownProducers | None) -> bool:
+        context, log = self._context, replica.log
+        truncations, lineage, uncopied = log.truncations, lineage_of(log), uncopied_segments(log)
+        segment, end_offset, lane = uncopied[0], uncopied[1].base_offset, context.read_lane(log)
+        prefix = log.segments[: floor_of(log.segments, end_offset) + 1]
+        if not await lane.run(is_copy_due, uncopied, log.config, context.clock.wall_ms()):
+            return False
+        if self.quota.throttle_ms():
+            return True  # Another copy has started meanwhile.
+        self.quota.record(segment.size)
+        files = await lane.run(collect_files, log, prefix, lineage, known)
+        remote = self._describe(replica, segment, end_offset, files, lineage)
+        await self._metadata.write([remote])
+        counters = context.counters[remote.topic]
+        counters.copy_requests += 1
+        custom_metadata = await self._storage.copy_segment(remote, files.file, files.indexes)
+        if replica.log is not log or log.truncations != truncations:
+            return False  # The file may have changed while it was read.
+        await self._finish(replace(remote, custom_metadata=custom_metadata))
+        counters.copy_bytes += remote.size
+        message = "%s: Copied %020d.log to remote storage with segment-id %s"
+        logger.info(message, replica.topic_partition, segment.base_offset, uuid_to_string(remote.id))
+        # Without progress, the same segment would be copied in a tight loop.
+        if max(log.tiered_end_offset, log.log_start_offset) < end_offset:
+            return False
+        self._producers[replica] = KnownProducers(end_offset, files.indexes.producer_snapshot)
+        return True
+
+    def _describe(
+        self, replica: Replica, segment: Segment, end_offset: int, files: SegmentFiles, lineage: Lineage
+    ) -> RemoteSegment:
+        return RemoteSegment(
+            topic=replica.topic_partition.topic,
+            topic_id=replica.topic_id,
+            partition=replica.topic_partition.partition,
+            id=self._context.random.uuid(),
+            start_offset=segment.base_offset,
+            end_offset=end_offset - 1,
+            max_timestamp_ms=files.max_timestamp_ms,
+            broker_id=self._context.config.node_id,
+            event_timestamp_ms=self._context.clock.wall_ms(),
+            size=segment.size,
+            leader_epochs=lineage.epochs_between(segment.base_offset, end_offset),
+            is_txn_index_empty=files.indexes.transaction is None,
+        )
+
+    async def _finish(self, segment: RemoteSegment) -> None:
+        context = self._context
+        limit = context.config.remote_log_metadata_custom_metadata_max_bytes
+        if len(segment.custom_metadata or b"") > limit:
+            await self._storage.delete_segment(segment)
+            message = f"its custom metadata exceeds remote.log.metadata.custom.metadata.max.bytes, {limit}"
+            raise ApiError(ErrorCode.INVALID_CONFIG, message)
+        finished = update_of(segment, SegmentState.COPY_FINISHED, context.config.node_id, context.clock.wall_ms())
+        if segment.id in self._metadata.state.partition(segment.topic_id, segment.partition).by_id:
+            await self._metadata.write([finished])
+        else:
+            # It was deleted during the upload. Naming it again gets the objects removed that have landed since.
+            await self._metadata.write([segment])

@@ -1,0 +1,175 @@
+"""Deletes remote segments: expired ones, failed copies, and all of a topic that was deleted or is no longer tiered.
+
+    raise the log start offset -> write DELETE_STARTED -> remove the objects -> write DELETE_FINISHED
+
+The partition's leader does this. For a deleted topic, the leader of its partition of `__remote_log_metadata` does. All
+progress is in that topic, so another broker continues after a failure. The store is never listed: only objects that
+this cluster's metadata names are removed, and other clusters may share the prefix.
+
+Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Sequence
+from itertools import chain, islice
+from typing import Final
+
+from broker.environment.time_slicing import compute_in_slices
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.copying import uncopied_segments
+from broker.tiering.metadata_topic import EVENTS_PER_BATCH, MetadataTopic
+from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.work_queue import WorkQueue
+from protocol.errors import ApiError, StorageError
+from raft.log_throttle import LogThrottle
+from storage.remote.errors import StoreError
+from storage.remote.expiration import failed_copies, obsolete_segments, retained_start
+from storage.remote.partition_state import PartitionKey
+from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
+
+logger = logging.getLogger(__name__)
+
+ERROR_INTERVAL_S: Final = 60.0
+
+
+class SegmentDeleter:
+    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+        self._context = context
+        self._metadata = metadata
+        self._storage = storage
+        self.queue = WorkQueue(
+            "a deletion from remote storage",
+            self._step,
+            lambda: context.config.remote_log_manager_expiration_thread_pool_size,
+        )
+        self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+
+    def schedule(self, key: PartitionKey) -> None:
+        if self._is_responsible(key):
+            self.queue.add(key)
+
+    def _is_responsible(self, key: PartitionKey) -> bool:
+        replica = self._context.replicas.find_by_id(*key)
+        if replica is not None:
+            is_owner = replica.state.is_leader
+        else:
+            is_owner = self._is_topic_deleted(key) and self._metadata.is_led_here(key)
+        return is_owner and self._metadata.is_loaded(key) and self._context.guards.may_write()
+
+    def _is_topic_deleted(self, key: PartitionKey) -> bool:
+        return key[0] not in self._context.image().topics.by_id
+
+    async def _step(self, key: PartitionKey) -> bool:
+        """Returns whether more may be left to delete."""
+        if not self._is_responsible(key):
+            return False
+        replica = self._context.replicas.find_by_id(*key)
+        try:
+            if replica is not None and replica.log.config.is_tiered:
+                unneeded = await self._expired(replica)
+            else:
+                unneeded = await self._abandoned(key, replica)
+            await self._write(unneeded, SegmentState.DELETE_STARTED)
+            return await self._remove_objects(key) or len(unneeded) == EVENTS_PER_BATCH
+        except (ApiError, StoreError, StorageError) as error:
+            if self._error_throttle.is_due(key[0], self._context.clock.monotonic()):
+                logger.warning("Remote segments cannot be deleted now, which is tried again: %s", error)
+            return False
+
+    # Selecting.
+
+    async def _expired(self, replica: Replica) -> list[RemoteSegment]:
+        context, log, leader_epoch = self._context, replica.log, replica.state.leader_epoch
+        now_ms, config = context.clock.wall_ms(), log.config
+        local_bytes = sum(each.size for each in uncopied_segments(log))
+        segments = self._metadata.segments_of(replica)
+        retention = retained_start(segments, lineage_of(log), config, log.log_start_offset, local_bytes, now_ms)
+        start_offset = await compute_in_slices(retention, context.clock)
+        if start_offset > log.log_start_offset:
+            # A deposed leader might apply retention settings that have changed since.
+            if not (replica.is_certainly_leader() or await context.is_metadata_current()):
+                return []
+            if replica.log.config == config:
+                await advance_log_start(replica, leader_epoch, start_offset)
+        if not replica.leads_in(leader_epoch) or replica.is_writing:
+            return []
+        log, segments = replica.log, self._metadata.segments_of(replica)
+        lineage = lineage_of(log)
+        return _first_batch(
+            chain(
+                obsolete_segments(segments, lineage, log.log_start_offset),
+                failed_copies(segments, lineage, log.log_start_offset, now_ms - self._failed_copy_delay_ms),
+            )
+        )
+
+    async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
+        """Returns segments of a topic that is deleted or no longer tiered.
+
+        This broker's image may be older than the segments. So they are listed first, and the image is checked once it
+        is known to be newer."""
+        state = self._metadata.state.partition(*key)
+        segments = _first_batch(chain(state.finished, state.copying.values()))
+        if not segments or not await self._context.is_metadata_current():
+            return []
+        if self._is_topic_deleted(key):
+            return segments
+        if replica is None or not replica.state.is_leader or replica.is_stopped:
+            return []
+        overrides = self._context.image().configs.of_topic(replica.topic_partition.topic)
+        return [] if self._context.layers().topic_values(overrides)["remote.storage.enable"] else segments
+
+    @property
+    def _failed_copy_delay_ms(self) -> int:
+        return self._context.config.barnabas_tiered_failed_copy_delete_delay_ms
+
+    # Deleting.
+
+    async def _remove_objects(self, key: PartitionKey) -> bool:
+        """Removes the objects of some segments in DELETE_STARTED. This is the only place that removes recorded ones."""
+        due = _first_batch(filter(self._is_due, self._metadata.state.partition(*key).deleting.values()))
+        removed: list[RemoteSegment] = []
+        try:
+            for segment in due:
+                if not self._context.guards.may_write():
+                    return False
+                self._context.counters[segment.topic].delete_requests += 1
+                await self._storage.delete_segment(segment)
+                removed.append(segment)
+        except StoreError:
+            self._context.counters[due[0].topic].delete_errors += 1
+            await self._write(removed, SegmentState.DELETE_FINISHED)
+            raise
+        await self._write(removed, SegmentState.DELETE_FINISHED)
+        if removed:
+            logger.info("%s-%d: deleted %d remote segments", due[0].topic, due[0].partition, len(removed))
+        return len(due) == EVENTS_PER_BATCH
+
+    def _is_due(self, segment: RemoteSegment) -> bool:
+        waited_ms = self._context.clock.wall_ms() - segment.event_timestamp_ms
+        # A write of an unfinished copy may still land, and its object would then stay forever.
+        is_settled = segment.was_finished or waited_ms >= self._failed_copy_delay_ms
+        return is_settled and self._context.guards.may_delete(segment)
+
+    async def _write(self, segments: Sequence[RemoteSegment], state: SegmentState) -> None:
+        if segments and self._context.guards.may_write():
+            node_id, now_ms = self._context.config.node_id, self._context.clock.wall_ms()
+            await self._metadata.write([update_of(each, state, node_id, now_ms) for each in segments])
+
+
+def _first_batch(segments: Iterable[RemoteSegment]) -> list[RemoteSegment]:
+    return list(islice(segments, EVENTS_PER_BATCH))
+
+
+async def advance_log_start(replica: Replica, leader_epoch: int, offset: int) -> None:
+    """Raises the log start offset, if the replica still leads in that epoch."""
+
+    def advance() -> None:
+        if replica.leads_in(leader_epoch):
+            replica.log.advance_log_start_offset(min(offset, replica.log.high_watermark))
+
+    await replica.change_log(advance)
+    replica.wake_followers()
+    replica.low_watermark_may_have_moved()

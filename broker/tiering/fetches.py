@@ -1,0 +1,107 @@
+"""The remote reads of Fetch requests.
+
+A fetch never waits for the store itself. It starts a read, and treats the partition as one without data. The read
+outlives the fetch, and its result is kept for the same or the next one. So other partitions are not delayed, and a
+consumer makes progress however slow the store is. Apache Kafka discards a result that comes after
+remote.fetch.max.wait.ms. Counterpart: DelayedRemoteFetch, RemoteLogReader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+from broker.environment.counters import DurationHistogram
+from broker.replication.remote_tier import RemoteReader, RemoteRecords
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext
+from protocol.errors import ApiError, ErrorCode
+
+logger = logging.getLogger(__name__)
+
+RESULT_EXPIRY_S: Final = 5.0
+ERROR_DELAY_S: Final = 0.2
+"""Some clients fetch again at once after an error, and each fetch would be a request to a store that is failing."""
+
+_ReadKey = tuple[Replica, int, bool]
+"""With the offset, and whether the isolation level is read_committed."""
+
+
+class _Read:
+    __slots__ = ("expiry", "result", "task", "truncations")
+
+    def __init__(self, task: asyncio.Task[None], truncations: int) -> None:
+        self.task = task
+        self.truncations = truncations
+        self.result: RemoteRecords | ErrorCode | None = None
+        self.expiry: asyncio.TimerHandle | None = None
+
+
+class PendingFetches:
+    """A `RemoteFetches`."""
+
+    def __init__(self, context: TieringContext, reader: RemoteReader) -> None:
+        self._context = context
+        self._reader = reader
+        self._reads: dict[_ReadKey, _Read] = {}
+        self.running = 0
+        self.durations = DurationHistogram()
+
+    @property
+    def max_wait_ms(self) -> int:
+        return self._context.config.remote_fetch_max_wait_ms
+
+    def poll(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords | None:
+        key = replica, offset, is_read_committed
+        read = self._reads.get(key)
+        if read is None:
+            config = self._context.config
+            if len(self._reads) < config.remote_log_reader_threads + config.remote_log_reader_max_pending_tasks:
+                task = asyncio.get_running_loop().create_task(self._run(key, max_bytes))
+                self._reads[key] = _Read(task, replica.log.truncations)
+            return None
+        if read.result is not None and read.truncations != replica.log.truncations:
+            read.result = ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if isinstance(read.result, ErrorCode):
+            self.release(*key)
+            raise ApiError(read.result)
+        return read.result
+
+    def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool:
+        read = self._reads.get((replica, offset, is_read_committed))
+        return read is not None and read.result is not None
+
+    def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
+        read = self._reads.pop((replica, offset, is_read_committed))
+        if read.expiry is not None:
+            read.expiry.cancel()
+
+    async def _run(self, key: _ReadKey, max_bytes: int) -> None:
+        replica, offset, is_read_committed = key
+        read, started_s = self._reads[key], self._context.clock.monotonic()
+        result: RemoteRecords | ErrorCode
+        self.running += 1
+        try:
+            result = await self._reader.read(replica, offset, max_bytes, is_read_committed=is_read_committed)
+        except ApiError as error:
+            result = error.code
+        except Exception:
+            logger.exception("a remote read of %s failed", replica.topic_partition)
+            result = ErrorCode.UNKNOWN_SERVER_ERROR
+        finally:
+            self.running -= 1
+        self.durations.add(self._context.clock.monotonic() - started_s)
+        if isinstance(result, ErrorCode) or not result.size:
+            await asyncio.sleep(ERROR_DELAY_S)
+        read.result = result
+        read.expiry = asyncio.get_running_loop().call_later(RESULT_EXPIRY_S, self.release, *key)
+        self._context.replicas.has_news(replica)
+
+    async def close(self) -> None:
+        reads = list(self._reads.values())
+        for read in reads:
+            read.task.cancel()
+        await asyncio.gather(*(read.task for read in reads), return_exceptions=True)
+        for key in list(self._reads):
+            self.release(*key)

@@ -1,0 +1,112 @@
+"""Finds where a follower continues when the leader has its next record in remote storage only.
+
+The follower needs a remote segment that ends at or after the leader's local start, and takes the leader epochs and the
+producers from it. The leader confirms that the segment is part of its log; Apache Kafka checks only one of its offsets.
+With follower.fetch.last.tiered.offset.enable, an empty follower also skips the leader's local segments that are copied
+(KIP-1023). Counterpart: TierStateMachine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext
+from broker.tiering.metadata_topic import MetadataTopic
+from broker.tiering.storage_manager import RemoteStorageManager
+from protocol.errors import ApiError, DecodeError, ErrorCode
+from protocol.ids import OffsetAndEpoch
+from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
+from protocol.schema import Message
+from storage.checkpoints import decode_leader_epochs
+from storage.log import RemotePrefix
+from storage.producer_snapshot import decode_snapshot
+from storage.remote.errors import StoreError
+from storage.remote.segment_metadata import RemoteSegment
+
+EARLIEST: Final = -2
+EARLIEST_LOCAL: Final = -4
+EARLIEST_PENDING_UPLOAD: Final = -6
+
+
+class FollowerStarts:
+    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+        self._context = context
+        self._metadata = metadata
+        self._storage = storage
+        self._connections = context.new_connections()
+
+    def close(self) -> None:
+        self._connections.close()
+
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
+        counters = self._context.counters[replica.topic_partition.topic]
+        counters.follower_start_requests += 1
+        leader = _Leader(self._connections.to(leader_id).send, self._context.config.node_id, replica, leader_epoch)
+        try:
+            return await self._find_prefix(replica, leader)
+        except (StoreError, DecodeError, ApiError, OSError) as error:
+            counters.follower_start_errors += 1
+            code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
+            raise ApiError(code, str(error)) from error
+
+    async def _find_prefix(self, replica: Replica, leader: _Leader) -> RemotePrefix | None:
+        start_offset = await leader.offset(EARLIEST)
+        next_offset = await leader.offset(EARLIEST_LOCAL)
+        if next_offset <= max(start_offset, replica.log.log_end_offset):
+            return None
+        if self._context.config.follower_fetch_last_tiered_offset_enable and not replica.log.size_bytes:
+            next_offset = max(next_offset, await leader.offset(EARLIEST_PENDING_UPLOAD))
+        segment = await self._segment_before(replica, leader, next_offset)
+        indexes = await self._storage.fetch_indexes(segment)
+        epochs, producers = decode_leader_epochs(indexes.leader_epochs), decode_snapshot(indexes.producer_snapshot)
+        return RemotePrefix(start_offset, segment.end_offset + 1, epochs, producers)
+
+    async def _segment_before(self, replica: Replica, leader: _Leader, offset: int) -> RemoteSegment:
+        segments = self._metadata.segments_of(replica).ending_from(offset - 1)
+        for segment in [each for each in segments if each.start_offset < offset]:
+            end = await leader.end_of_epoch(segment.last_epoch)
+            if end.epoch == segment.last_epoch and end.offset > segment.end_offset:
+                return segment
+        message = f"no remote segment of the leader's log is known to have offset {offset - 1}"
+        raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, message)
+
+
+class _Leader:
+    """Asks the leader about one partition."""
+
+    def __init__(
+        self, send: Callable[[Message], Awaitable[Message]], node_id: int, replica: Replica, leader_epoch: int
+    ) -> None:
+        self._send = send
+        self._node_id = node_id
+        self._topic, self._partition = replica.topic_partition
+        self._leader_epoch = leader_epoch
+
+    async def offset(self, timestamp: int) -> int:
+        partition = ListOffsetsRequest.ListOffsetsPartition(
+            partition_index=self._partition, current_leader_epoch=self._leader_epoch, timestamp=timestamp
+        )
+        topic = ListOffsetsRequest.ListOffsetsTopic(name=self._topic, partitions=[partition])
+        response = await self._send(ListOffsetsRequest(replica_id=self._node_id, topics=[topic]))
+        assert isinstance(response, ListOffsetsResponse)
+        result = response.topics[0].partitions[0]
+        if result.error_code == ErrorCode.UNSUPPORTED_VERSION and timestamp == EARLIEST_PENDING_UPLOAD:
+            return -1  # An older Apache Kafka.
+        if result.error_code:
+            raise ApiError(ErrorCode(result.error_code))
+        return result.offset
+
+    async def end_of_epoch(self, epoch: int) -> OffsetAndEpoch:
+        partition = OffsetForLeaderEpochRequest.OffsetForLeaderPartition(
+            partition=self._partition, current_leader_epoch=self._leader_epoch, leader_epoch=epoch
+        )
+        topic = OffsetForLeaderEpochRequest.OffsetForLeaderTopic(topic=self._topic, partitions=[partition])
+        response = await self._send(OffsetForLeaderEpochRequest(replica_id=self._node_id, topics=[topic]))
+        assert isinstance(response, OffsetForLeaderEpochResponse)
+        result = response.topics[0].partitions[0]
+        if result.error_code:
+            raise ApiError(ErrorCode(result.error_code))
+        return OffsetAndEpoch(result.end_offset, result.leader_epoch)

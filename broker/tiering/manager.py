@@ -1,0 +1,147 @@
+"""Creates the components of tiered storage, and schedules their work.
+
+A round goes through all tiered replicas, every remote.log.manager.task.interval.ms and soon after changes of the
+cluster's metadata. It decides from the current state alone, so work that failed is simply found again. Nothing here
+holds up the node's start: `__remote_log_metadata` is loaded while the node serves. Counterpart: RemoteLogManager.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import Final
+
+from broker.environment.periodic import INTERVAL_MAX_S
+from broker.environment.time_slicing import TimeSlicer
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import MetadataImage
+from broker.metadata.publishers import LoaderManifest
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.copying import SegmentCopier
+from broker.tiering.deletion import SegmentDeleter, advance_log_start
+from broker.tiering.fetches import PendingFetches
+from broker.tiering.follower_start import FollowerStarts
+from broker.tiering.metadata_topic import MetadataTopic, key_of
+from broker.tiering.reading import RemoteLogReader
+from broker.tiering.storage_manager import RemoteStorageManager
+from storage.log import RemotePrefix
+from storage.remote.segment_metadata import SegmentEvent, SegmentState
+
+logger = logging.getLogger(__name__)
+
+SHORTEST_PAUSE_S: Final = 1.0
+"""Between rounds that changes have triggered, unless the interval is shorter."""
+
+
+class RemoteLogManager:
+    """A `RemoteTier`, and a publisher that is installed after the replicas'."""
+
+    def __init__(self, context: TieringContext, storage: RemoteStorageManager) -> None:
+        self.context = context
+        self.guards = context.guards
+        self.storage = storage
+        self.metadata = MetadataTopic(context, self._on_remote_change)
+        self.copier = SegmentCopier(context, self.metadata, storage)
+        self.deleter = SegmentDeleter(context, self.metadata, storage)
+        self.reader = RemoteLogReader(context, self.metadata, storage)
+        self.fetches = PendingFetches(context, self.reader)
+        self._follower_starts = FollowerStarts(context, self.metadata, storage)
+        self._is_round_due = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        self.storage.start(may_write=self.guards.may_write())
+        self._task = asyncio.get_running_loop().create_task(self._run(), name="tiered storage")
+
+    async def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+        await self.copier.queue.close()
+        await self.deleter.queue.close()
+        await self.fetches.close()
+        await self.metadata.close()
+        self._follower_starts.close()
+        await self.storage.close()
+
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
+        return await self._follower_starts.remote_prefix(replica, leader_id, leader_epoch)
+
+    # Changes.
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        if delta.topics_delta is not None or delta.configs_delta is not None:
+            self.metadata.on_metadata()
+            self._is_round_due.set()
+
+    def _on_remote_change(self, event: SegmentEvent | None) -> None:
+        if event is None:
+            self._is_round_due.set()
+        elif event.state in (SegmentState.COPY_FINISHED, SegmentState.DELETE_STARTED):
+            replica = self.context.replicas.find_by_id(event.topic_id, event.partition)
+            if replica is not None:
+                self._update_tiered_end(replica, is_appended=event.state is SegmentState.COPY_FINISHED)
+
+    def _update_tiered_end(self, replica: Replica, *, is_appended: bool = False) -> None:
+        """Sets the offset below which local retention may delete. With `is_appended`, the earlier value still holds."""
+
+        def update() -> None:
+            log, key = replica.log, key_of(replica)
+            if not log.config.is_tiered or not self.metadata.is_loaded(key):
+                log.tiered_end_offset = 0
+                return
+            offset = max(log.local_start_offset, log.tiered_end_offset if is_appended else 0)
+            end_offset = self.metadata.state.partition(*key).copied_end(offset, lineage_of(log), log.log_end_offset)
+            log.tiered_end_offset = end_offset if end_offset > log.log_start_offset else 0
+
+        replica.when_idle(update)
+
+    # Rounds.
+
+    async def _run(self) -> None:
+        interval_s = min(self.context.config.remote_log_manager_task_interval_ms / 1000, INTERVAL_MAX_S)
+        pause_s = min(SHORTEST_PAUSE_S, interval_s)
+        while True:
+            self._is_round_due.clear()
+            try:
+                await self._run_round()
+            except Exception:
+                logger.exception("a round of tiered storage failed")
+            await asyncio.sleep(pause_s)
+            if interval_s > pause_s:
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._is_round_due.wait(), interval_s - pause_s)
+
+    async def _run_round(self) -> None:
+        context = self.context
+        slicer = TimeSlicer(context.clock)
+        tiered = [replica for replica in context.replicas if replica.log.config.is_tiered]
+        if tiered and not self.metadata.exists and self.guards.may_write():
+            await self.metadata.create()
+        for replica in tiered:
+            if not replica.is_stopped:
+                self._update_tiered_end(replica)
+                if replica.state.is_leader:
+                    await self._skip_deleted_offsets(replica)
+                self.copier.schedule(replica)
+            await slicer.pause()
+        for key in list(self.metadata.state.partitions):
+            self.deleter.schedule(key)
+            await slicer.pause()
+        for topic in [each for each in context.counters if each not in context.image().topics.by_name]:
+            del context.counters[topic]
+
+    async def _skip_deleted_offsets(self, replica: Replica) -> None:
+        """Raises the log start offset to the first record that exists. An earlier leader may have deleted segments
+        before this replica learned the new start, and the checkpoint of the start may be older than a deletion."""
+        log = replica.log
+        if replica.is_writing or not log.is_remote(log.log_start_offset) or not self.metadata.is_complete:
+            return
+        first = self.metadata.segments_of(replica).first_offset_from(log.log_start_offset, lineage_of(log))
+        offset = log.local_start_offset if first is None else min(first, log.local_start_offset)
+        if offset > log.log_start_offset:
+            message = "%s: starts at %d, because remote storage has no records from %d on"
+            logger.info(message, replica.topic_partition, offset, log.log_start_offset)
+            await advance_log_start(replica, replica.state.leader_epoch, offset)

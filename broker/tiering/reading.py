@@ -1,0 +1,195 @@
+"""Reads a tiered log below its local start: records with their aborted transactions, and offsets by timestamp.
+
+Unlike in Apache Kafka, a read ends where its segment diverges from the log, so a consumer never gets records that an
+unclean election has discarded. A missing segment or a failing store is a retriable error, never OFFSET_OUT_OF_RANGE,
+after which a consumer would skip records. Counterpart: RemoteLogManager.read and findOffsetByTimestamp.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from operator import attrgetter
+from typing import Final
+
+from broker.environment.file_range import FileRange
+from broker.replication.remote_tier import RemoteRecords
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.metadata_topic import MetadataTopic
+from broker.tiering.quota import ByteQuota
+from broker.tiering.storage_manager import RemoteStorageManager
+from protocol.errors import ApiError, ErrorCode, StorageError
+from raft.log_throttle import LogThrottle
+from storage import transaction_index
+from storage.log import Log, TimestampAndOffset
+from storage.remote.errors import StoreError
+from storage.remote.partition_state import Lineage
+from storage.remote.segment_metadata import RemoteSegment
+from storage.transaction_index import AbortedTransaction
+
+logger = logging.getLogger(__name__)
+
+ERROR_INTERVAL_S: Final = 60.0
+
+
+class RemoteLogReader:
+    """A `RemoteReader`."""
+
+    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+        self._context = context
+        self._metadata = metadata
+        self._storage = storage
+        config = context.config
+        self.quota = ByteQuota(
+            lambda: context.config.remote_log_manager_fetch_max_bytes_per_second,
+            config.remote_log_manager_fetch_quota_window_num,
+            config.remote_log_manager_fetch_quota_window_size_seconds,
+            context.clock,
+        )
+        self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+
+    @contextmanager
+    def _reporting_errors(self, replica: Replica) -> Iterator[None]:
+        name = replica.topic_partition
+        try:
+            yield
+        except StorageError as error:
+            replica.storage_failed(error)
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+        except (StoreError, OSError, ApiError) as error:
+            code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
+            if code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.CORRUPT_MESSAGE):
+                self._context.counters[name.topic].fetch_errors += 1
+                if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
+                    logger.error("Error occurred while reading the remote data for %s: %s", name, error)
+            raise ApiError(code, str(error)) from error
+
+    # Records.
+
+    async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
+        await self.quota.wait()
+        log, counters = replica.log, self._context.counters[replica.topic_partition.topic]
+        truncations = log.truncations
+        counters.fetch_requests += 1
+        with self._reporting_errors(replica):
+            records = await self._read(replica, offset, max_bytes, is_read_committed)
+        if log.truncations != truncations:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the log was truncated during the read")
+        self.quota.record(records.size)
+        counters.fetch_bytes += records.size
+        return records
+
+    async def _read(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords:
+        log = replica.log
+        end_offset = log.last_stable_offset if is_read_committed else log.high_watermark
+        # Several segments are needed only if the topic was once compacted, and has no batch at the offset.
+        while offset < end_offset:
+            if not log.is_remote(offset):
+                return await self._context.read_lane(log).run(_read_local, log, offset, max_bytes, end_offset)
+            lineage = lineage_of(log)
+            segment = self._metadata.segments_of(replica).find(offset, lineage)
+            if segment is None:
+                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"no remote segment has offset {offset}")
+            common_end = lineage.common_end(segment)
+            found = await self._storage.read(segment, offset, max_bytes, min(common_end, end_offset))
+            if found is not None and found.size:
+                aborted = await self._aborted(replica, offset, found.upper_bound_offset) if is_read_committed else ()
+                return RemoteRecords(found.ranges, found.size, found.first_batch_size, aborted)
+            offset = max(common_end, offset + 1)
+        return RemoteRecords()
+
+    async def _aborted(self, replica: Replica, start_offset: int, upper_bound: int) -> Sequence[AbortedTransaction]:
+        """Returns the aborted transactions with records in the range. Their markers may be in any later segment."""
+        log = replica.log
+        # Taken together, because local retention may move the border during the search.
+        local = log.aborted_transactions(start_offset, upper_bound)
+        segments = self._metadata.segments_of(replica).with_aborts(start_offset, log.local_start_offset)
+        lineage = lineage_of(log)
+        found: dict[AbortedTransaction, None] = {}
+        for segment in segments:
+            common_end = lineage.common_end(segment)
+            if common_end <= max(start_offset, segment.start_offset):
+                continue
+            entries = await self._storage.aborted_transactions(segment)
+            if common_end <= segment.end_offset:
+                entries = [each for each in entries if each.last_offset < common_end]
+            matching, is_complete = transaction_index.collect(entries, start_offset, upper_bound)
+            found.update(dict.fromkeys(matching))
+            if is_complete:
+                return list(found)
+        return list(found | dict.fromkeys(local))
+
+    # Offsets.
+
+    def tiered_end_offset(self, replica: Replica) -> int | None:
+        log = replica.log
+        segments = self._metadata.segments_of(replica)
+        end_offset = max(log.tiered_end_offset, log.local_start_offset)
+        return None if end_offset == 0 or segments.find(end_offset - 1, lineage_of(log)) is None else end_offset
+
+    async def offset_for_timestamp(self, replica: Replica, timestamp: int) -> TimestampAndOffset | None:
+        limit = replica.settings.rules.max_decompressed_bytes
+        with self._reporting_errors(replica):
+            while True:
+                log = replica.log
+                local_start = log.local_start_offset
+                found = await self._search_remote(replica, timestamp, local_start)
+                if found is not None:
+                    return found
+                search = partial(log.offset_for_timestamp, timestamp, max_decompressed_bytes=limit)
+                found = await self._context.read_lane(log).run(search)
+                if log.local_start_offset == local_start:  # Otherwise neither search saw the segments in between.
+                    return found
+
+    async def _search_remote(self, replica: Replica, timestamp: int, local_start: int) -> TimestampAndOffset | None:
+        log = replica.log
+        if log.log_start_offset >= local_start:
+            return None
+        lineage, limit = lineage_of(log), replica.settings.rules.max_decompressed_bytes
+        finished = self._metadata.segments_of(replica).finished.copy()
+        for segment in await self._context.executor.run(_reaching, finished, timestamp, local_start):
+            start_offset, common_end = max(log.log_start_offset, segment.start_offset), lineage.common_end(segment)
+            if start_offset < common_end:
+                found = await self._storage.offset_for_timestamp(segment, timestamp, start_offset, limit)
+                if found is not None and found.offset < common_end:
+                    return found
+        return None
+
+    async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:
+        """Unlike Apache Kafka, this includes the remote segments, so that tiering does not change the result."""
+        log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
+        with self._reporting_errors(replica):
+            search = partial(log.offset_of_max_timestamp, max_decompressed_bytes=limit)
+            local = await self._context.read_lane(log).run(search)
+            if not log.is_remote(log.log_start_offset):
+                return local
+            finished = self._metadata.segments_of(replica).finished.copy()
+            largest = await self._context.executor.run(_largest, finished, lineage_of(log), log.log_start_offset)
+            if largest is None or (local is not None and largest < local.timestamp):
+                return local
+            return await self._search_remote(replica, largest, log.local_start_offset) or local
+
+
+def _reaching(segments: list[RemoteSegment], timestamp: int, end_offset: int) -> list[RemoteSegment]:
+    """Returns the segments before the offset that have the timestamp or a later one, by start offset."""
+    matching = [each for each in segments if each.max_timestamp_ms >= timestamp and each.start_offset < end_offset]
+    return sorted(matching, key=attrgetter("start_offset"))
+
+
+def _largest(segments: list[RemoteSegment], lineage: Lineage, start_offset: int) -> int | None:
+    return max(
+        (each.max_timestamp_ms for each in segments if each.end_offset >= start_offset and lineage.includes(each)),
+        default=None,
+    )
+
+
+def _read_local(log: Log, offset: int, max_bytes: int, end_offset: int) -> RemoteRecords:
+    found = log.read(offset, max_bytes, max_offset=end_offset)
+    if found.file is None:
+        return RemoteRecords()
+    first_batch_size = log.read(offset, 1, max_offset=end_offset).size
+    ranges = [FileRange(found.file, found.position, found.size, log.log_dir)]
+    return RemoteRecords(ranges, found.size, first_batch_size, log.aborted_in(found, offset))

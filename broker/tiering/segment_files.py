@@ -1,0 +1,84 @@
+"""Collects the data that is copied with a closed segment. It blocks, and works on any thread.
+
+The indexes are encoded from memory, because their files are written only by the next flush. The producer snapshot at
+the segment's end may be missing or torn, for example after a crash. Apache Kafka then stops copying the partition for
+good; here it is rebuilt from an earlier snapshot and the batches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from broker.environment.time_slicing import portions
+from protocol.errors import DecodeError
+from storage import transaction_index
+from storage.checkpoints import EpochEntry, encode_leader_epochs
+from storage.files import File
+from storage.log import Log
+from storage.producer_entry import ProducerStateEntry
+from storage.producer_snapshot import decode_snapshot, encode_snapshot
+from storage.producer_state import ProducerState
+from storage.recovery import replay
+from storage.remote.partition_state import Lineage
+from storage.remote.segment_format import SegmentIndexes
+from storage.segment import Segment
+
+_REPLAYED_AT_ONCE: Final = 64
+
+
+class SegmentFiles(NamedTuple):
+    file: File
+    indexes: SegmentIndexes
+    max_timestamp_ms: int
+
+
+class KnownProducers(NamedTuple):
+    """The producers at an offset, from the previous copy. They keep a run of missing snapshots from
+    taking quadratic time."""
+
+    offset: int
+    snapshot: bytes
+
+
+def collect_files(
+    log: Log, segments: Sequence[Segment], lineage: Lineage, known: KnownProducers | None
+) -> SegmentFiles:
+    """Collects the files of the last but one of `segments`, which are the first segments of the log."""
+    segment, end_offset = segments[-2], segments[-1].base_offset
+    producers = _producers_at_end(log, segments, known)
+    epochs = lineage.epochs_between(min(lineage.epochs[0][1], segment.base_offset), end_offset)
+    indexes = SegmentIndexes(
+        offset=segment.offset_index.encode(),
+        timestamp=segment.time_index.encode(),
+        producer_snapshot=encode_snapshot(producers),
+        leader_epochs=encode_leader_epochs([EpochEntry(*each) for each in epochs]),
+        transaction=transaction_index.encode(segment.aborted) or None,
+    )
+    return SegmentFiles(segment.file(), indexes, segment.largest_timestamp())
+
+
+def _producers_at_end(
+    log: Log, segments: Sequence[Segment], known: KnownProducers | None
+) -> Sequence[ProducerStateEntry]:
+    first = len(segments) - 1
+    entries = _read_snapshot(log, segments[first].base_offset, known)
+    if entries is not None:
+        return entries
+    while entries is None and first > 0:
+        first -= 1
+        entries = _read_snapshot(log, segments[first].base_offset, known)
+    state = ProducerState(log.files, log.directory, is_new=True)
+    for entry in entries or ():
+        state.load_entry(entry)
+    for segment in segments[first:-1]:
+        for batches in portions((each for each in segment.batches(0) if each.has_producer_id), _REPLAYED_AT_ONCE):
+            replay(state, batches, [])
+    return list(state.producers.values())
+
+
+def _read_snapshot(log: Log, offset: int, known: KnownProducers | None) -> Sequence[ProducerStateEntry] | None:
+    with suppress(FileNotFoundError, DecodeError):
+        return log.producer_state.snapshots.read(offset)
+    return decode_snapshot(known.snapshot) if known is not None and known.offset == offset else None

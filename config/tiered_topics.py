@@ -1,0 +1,137 @@
+"""The settings of tiered topics and of `__remote_log_metadata`.
+
+Counterpart: the validation in LogConfig, and TopicBasedRemoteLogMetadataManagerConfig.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from config.definition import ConfigError, ConfigKey, ConfigValue, as_int, as_list
+from config.keys import parse_table
+from config.tiered_storage import TIERED_URL, is_requested
+
+if TYPE_CHECKING:
+    from config.node_config import NodeConfig
+
+ENABLE: Final = "remote.storage.enable"
+DEFAULT_PREFIX: Final = "rlmm.config."
+_AS_RETENTION: Final = -2
+_UNLIMITED: Final = -1
+_TOPIC_KEY: Final = "remote.log.metadata.topic."
+_JAVA_KEYS: Final = ("common.client.", "producer.", "consumer.", "admin.", "initialization.", "consume.wait.ms")
+
+METADATA_TABLE: Final = """
+# The metadata topic
+remote.log.metadata.topic.num.partitions | INT | 50 | [1,...] | LOW | effect
+    The number of partitions with which __remote_log_metadata is created.
+remote.log.metadata.topic.replication.factor | SHORT | 3 | [1,...] | LOW | effect
+    Its replication factor. If it is not set, fewer than 3 brokers use offsets.topic.replication.factor.
+remote.log.metadata.topic.min.isr | SHORT | 2 | [1,...] | LOW | effect
+    Its min.insync.replicas, at most the replication factor.
+remote.log.metadata.topic.retention.ms | LONG | -1 |  | LOW | effect
+    Its retention.ms. A remote segment is lost with its records, so this must exceed that of every tiered topic.
+"""
+
+
+class MetadataTopicPlan(NamedTuple):
+    partitions: int
+    replication_factor: int
+    settings: dict[str, str]
+
+
+@cache
+def metadata_keys() -> dict[str, ConfigKey]:
+    return parse_table(METADATA_TABLE, "read-only")
+
+
+def is_metadata_key(name: str, prefix: str) -> bool:
+    """Whether Apache Kafka's metadata manager knows the key. The ones for its Java clients have no effect here."""
+    if not name.startswith(prefix):
+        return False
+    name = name.removeprefix(prefix)
+    return name in metadata_keys() or name.removeprefix("remote.log.metadata.").startswith(_JAVA_KEYS)
+
+
+def problems(config: NodeConfig) -> Iterator[str]:
+    for name in metadata_keys() if config.is_broker and is_requested(config) else ():
+        try:
+            _metadata_value(config, name)
+        except ConfigError as error:
+            yield str(error)
+
+
+def _metadata_value(config: NodeConfig, name: str) -> int:
+    key = metadata_keys()[name]._replace(name=config.remote_log_metadata_manager_impl_prefix + name)
+    text = config.original.get(key.name)
+    return as_int(key.default if text is None else key.parse(text))
+
+
+def plan_metadata_topic(config: NodeConfig, registered_brokers: int) -> MetadataTopicPlan:
+    """Returns the settings with which the topic is created. Like the other internal topics, it follows the offsets
+    topic in a cluster that is too small for its default."""
+    factor = _metadata_value(config, _TOPIC_KEY + "replication.factor")
+    min_isr = _metadata_value(config, _TOPIC_KEY + "min.isr")
+    is_configured = (
+        config.remote_log_metadata_manager_impl_prefix + _TOPIC_KEY + "replication.factor" in config.original
+    )
+    if not is_configured and max(config.offsets_topic_replication_factor, registered_brokers) < factor:
+        factor, min_isr = config.offsets_topic_replication_factor, 1
+    settings = {
+        "cleanup.policy": "delete",
+        "min.insync.replicas": str(min(min_isr, factor)),
+        ENABLE: "false",
+        "retention.bytes": "-1",
+        "retention.ms": str(_metadata_value(config, _TOPIC_KEY + "retention.ms")),
+        "unclean.leader.election.enable": "false",
+    }
+    return MetadataTopicPlan(_metadata_value(config, _TOPIC_KEY + "num.partitions"), factor, settings)
+
+
+def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
+    """Returns the effective local.retention.ms or local.retention.bytes; negative for no limit."""
+    local = as_int(values[f"local.retention.{unit}"])
+    if local != _AS_RETENTION and not values["remote.log.copy.disable"]:
+        return local
+    return as_int(values[f"retention.{unit}"])
+
+
+def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
+    """Returns the effective remote.copy.lag.ms or remote.copy.lag.bytes; negative if it does not apply."""
+    lag = as_int(values[f"remote.copy.lag.{unit}"])
+    return local_retention(values, unit) if lag < 0 else lag
+
+
+def check_topic(values: Mapping[str, ConfigValue], *, was_tiered: bool, config: NodeConfig) -> None:
+    """Raises ConfigError unless a topic may have these values."""
+    if not values[ENABLE]:
+        if was_tiered and not values["remote.log.delete.on.disable"]:
+            raise ConfigError(
+                "It is invalid to disable remote storage without deleting remote data: set "
+                "remote.log.delete.on.disable = true to delete it, or keep remote.storage.enable = true and set "
+                "remote.log.copy.disable = true to keep it readable"
+            )
+        return
+    # A controller needs no store of its own.
+    if not was_tiered and not (config.is_tiering_enabled if config.is_broker else is_requested(config)):
+        raise ConfigError(
+            f"{ENABLE} = true: Tiered Storage functionality is disabled in the broker. Set {TIERED_URL} on all "
+            "brokers and controllers"
+        )
+    if "compact" in as_list(values["cleanup.policy"]):
+        raise ConfigError(f"a topic with {ENABLE} = true cannot be compacted")
+    for unit in ("bytes", "ms"):
+        _check_local_retention(values, unit)
+
+
+def _check_local_retention(values: Mapping[str, ConfigValue], unit: str) -> None:
+    local, total = as_int(values[f"local.retention.{unit}"]), as_int(values[f"retention.{unit}"])
+    if local in (_AS_RETENTION, total):
+        return
+    names = f"local.retention.{unit} ({local})", f"retention.{unit} ({total})"
+    if total >= 0 and (local == _UNLIMITED or local > total):
+        raise ConfigError(f"{names[0]} must not be above {names[1]}")
+    if values["remote.log.copy.disable"]:
+        raise ConfigError(f"with remote.log.copy.disable = true, {names[0]} must be -2 or equal to {names[1]}")
