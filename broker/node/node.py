@@ -421,6 +421,10 @@ class Node:
         return self._fault is not None
 
     @property
+    def cluster_id(self) -> str:
+        return self._logs.cluster_id
+
+    @property
     def is_stopping(self) -> bool:
         return self._is_stopping
 

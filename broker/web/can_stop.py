@@ -3,12 +3,13 @@
     /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/availability.py`)
         nodes=1,2               asks about these nodes together instead
         allow-single-replica    accepts the downtime of partitions with one replica
-    /stop-intent    JSON with the node's id, and whether it is stopping or about to
-        seconds=N               announces that it is about to stop, for this long; 0 withdraws that
+    /identity       JSON with the node's id, cluster id and host names, and whether it is stopping or about to
+    /stop-intent    the same, after it has noted the intent to stop
+        seconds=N               how long the intent lasts; 0 withdraws it
 
 The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each announces
 its intent first, then reads that of the others, and asks about all nodes that have one. At least one of two then sees
-the other (`docker/pre_stop.py`). An intent changes nothing else in the node.
+the other (`ops/helm/barnabas/files/pre_stop.py`). An intent changes nothing else.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from broker.metadata.image import MetadataImage
 from broker.web.http import HttpResponse
 from client.availability import POLL_S, Liveness, LivenessMonitor, PartitionState, describe_verdict, find_obstacles
 from client.cluster import describe_quorum_request
+from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
@@ -42,27 +44,35 @@ class _BadRequestError(Exception):
 
 
 class StopRoutes:
-    def __init__(self, node: Node, node_id: int, environment: Environment) -> None:
+    def __init__(self, node: Node, config: NodeConfig, environment: Environment) -> None:
         self._node = node
-        self._node_id = node_id
+        self._config = config
         self._environment = environment
         self._checks = 0
         self._intent_until_s: float | None = None
 
+    def identity(self) -> HttpResponse:
+        config, until_s = self._config, self._intent_until_s
+        has_intent = until_s is not None and self._environment.clock.monotonic() < until_s
+        endpoints = (*config.advertised_listeners, *config.advertised_controller_listeners)
+        found = {
+            "node": config.node_id,
+            "cluster_id": self._node.cluster_id,
+            "hosts": sorted({each.host for each in endpoints if each.host}),
+            "is_stopping": self._node.is_stopping or has_intent,
+        }
+        return HttpResponse(200, f"{json.dumps(found)}\n".encode(), "application/json")
+
     def stop_intent(self, query: Mapping[str, str]) -> HttpResponse:
-        now_s = self._environment.clock.monotonic()
         try:
             _check_names(query, "seconds")
-            if "seconds" in query:
-                seconds = _parse_number("seconds", query["seconds"])
-                if seconds > INTENT_MAX_S:
-                    raise _BadRequestError(f"seconds: the maximum is {INTENT_MAX_S}")
-                self._intent_until_s = now_s + seconds
+            seconds = _parse_number("seconds", query.get("seconds", ""))
+            if seconds > INTENT_MAX_S:
+                raise _BadRequestError(f"seconds: the maximum is {INTENT_MAX_S}")
         except _BadRequestError as error:
             return _text(400, str(error))
-        is_stopping = self._node.is_stopping or (self._intent_until_s is not None and now_s < self._intent_until_s)
-        body = json.dumps({"node": self._node_id, "is_stopping": is_stopping})
-        return HttpResponse(200, f"{body}\n".encode(), "application/json")
+        self._intent_until_s = self._environment.clock.monotonic() + seconds
+        return self.identity()
 
     async def can_stop(self, query: Mapping[str, str]) -> HttpResponse:
         if self._checks >= CHECKS_MAX:
@@ -70,7 +80,9 @@ class StopRoutes:
         self._checks += 1
         try:
             _check_names(query, "nodes", "allow-single-replica")
-            stopping = {_parse_number("nodes", each) for each in query.get("nodes", str(self._node_id)).split(",")}
+            stopping = {
+                _parse_number("nodes", each) for each in query.get("nodes", str(self._config.node_id)).split(",")
+            }
             allows = query.get("allow-single-replica", "false")
             if allows not in ("", "true", "false"):
                 raise _BadRequestError("allow-single-replica: it must be true or false")

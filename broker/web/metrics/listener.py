@@ -94,6 +94,7 @@ class MetricsListener:
             "/v1/status/ready": self._readyz,
             "/diagnosis": self._diagnosis,
             "/can-stop": QueryHandler(self._can_stop),
+            "/identity": self._identity,
             "/stop-intent": QueryHandler(self._stop_intent),
         }
         self.http = HttpServer(handlers, environment.clock, environment.executor)
@@ -155,6 +156,9 @@ class MetricsListener:
     async def _can_stop(self, query: Mapping[str, str]) -> HttpResponse:
         return await (await self._load_stop_routes()).can_stop(query)
 
+    async def _identity(self) -> HttpResponse:
+        return (await self._load_stop_routes()).identity()
+
     async def _stop_intent(self, query: Mapping[str, str]) -> HttpResponse:
         return (await self._load_stop_routes()).stop_intent(query)
 
@@ -162,7 +166,7 @@ class MetricsListener:
         if self._stop_routes is None:
             stop_routes = await self._executor.run(_import_stop_routes)
             # Another request may have created them meanwhile.
-            self._stop_routes = self._stop_routes or stop_routes(self._node, self._config.node_id, self._environment)
+            self._stop_routes = self._stop_routes or stop_routes(self._node, self._config, self._environment)
         return self._stop_routes
 
     # The pages.

@@ -1,0 +1,8 @@
+apiVersion: v2
+name: barnabas
+description: A Kafka-compatible broker, as one node, three combined nodes, or brokers with dedicated controllers
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.27.0-0"
+keywords: [kafka, streaming]

@@ -1,0 +1,41 @@
+{{- /* Rules between values, and changes that would lose data. This file renders nothing. */}}
+{{- $name := include "barnabas.name" . }}
+{{- $brokers := include "barnabas.brokerCount" . | int }}
+{{- if or (gt (len $name) 40) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name)) }}
+{{- fail (printf "%q cannot begin the names of pods and services: set fullnameOverride to a DNS label of up to 40 characters" $name) }}
+{{- end }}
+{{- if and (eq .Values.layout "combined") (lt $brokers 3) }}
+{{- fail "the combined layout needs brokers.replicas of 3 or more; for one node, set layout=single" }}
+{{- end }}
+{{- if and (or .Values.auth.usersSecretName .Values.auth.acls) (not .Values.auth.nodeSecretName) }}
+{{- fail "auth.usersSecretName and auth.acls need auth.nodeSecretName, which enables authentication" }}
+{{- end }}
+{{- if and .Values.auth.superUsers (not .Values.auth.acls) }}
+{{- fail "auth.superUsers has no effect without auth.acls=true" }}
+{{- end }}
+{{- if and .Values.external.enabled (eq .Values.external.type "LoadBalancer") }}
+{{- if or (not .Values.external.host) (and (gt $brokers 1) (not (contains "{ordinal}" .Values.external.host))) }}
+{{- fail "each load balancer needs a name of its own: set external.host, such as kafka-{ordinal}.example.com" }}
+{{- end }}
+{{- end }}
+{{- range list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners" "listener.security.protocol.map" "inter.broker.listener.name" "controller.listener.names" "controller.quorum.voters" "controller.quorum.bootstrap.servers" "controller.quorum.auto.join.enable" "log.dir" "log.dirs" "metadata.log.dir" "metrics.host" "metrics.port" "super.users" }}
+{{- if hasKey $.Values.config . }}
+{{- fail (printf "config cannot have %s, because the chart sets it" .) }}
+{{- end }}
+{{- end }}
+
+{{- /* `lookup` finds nothing under `helm template`. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $before := dig "metadata" "annotations" "barnabas/layout" $.Values.layout . }}
+{{- if and (ne $before $.Values.layout) (ne (print $before " " $.Values.layout) "single combined") }}
+{{- fail (printf "the layout cannot change from %s to %s: the cluster would lose its controllers" $before $.Values.layout) }}
+{{- end }}
+{{- if and (gt (int .spec.replicas) $brokers) (not $.Values.brokers.allowScaleDown) }}
+{{- fail (printf "this would remove the brokers from id %d on: run `barnabas cluster decommission ID` for each, and then set brokers.allowScaleDown=true" $brokers) }}
+{{- end }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-controller") }}
+{{- if gt (int .spec.replicas) (int $.Values.controllers.replicas) }}
+{{- fail "controllers.replicas cannot be lowered: the removed controllers would remain voters" }}
+{{- end }}
+{{- end }}

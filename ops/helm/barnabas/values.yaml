@@ -1,0 +1,136 @@
+# docs/kubernetes.md explains these values. values.schema.json rejects unknown ones.
+
+# single:    one node
+# combined:  brokers.replicas nodes; the first three are also the controllers
+# dedicated: brokers.replicas brokers, and controllers.replicas controllers in a StatefulSet of their own
+layout: combined
+
+image:
+  # Build the image from the Dockerfile, and push it to a registry that your cluster can reach.
+  repository: barnabas
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The name of the bootstrap service, and the prefix of all other names. The default is the release's name.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+# Additional broker settings, such as log.retention.hours: 72. Quote numbers of more than 15 digits.
+config: {}
+
+brokers:
+  # Ignored in the single layout.
+  replicas: 3
+  # Lowering replicas is refused unless this is true. Decommission the brokers first.
+  allowScaleDown: false
+  storage:
+    size: 10Gi
+    # The default is the cluster's default storage class.
+    className: ""
+  # A node uses about one core. The page cache counts towards a memory limit.
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+    limits: {memory: 2Gi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Only for the dedicated layout.
+controllers:
+  replicas: 3
+  storage:
+    size: 2Gi
+    className: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+spread:
+  # ScheduleAnyway prefers different zones and hosts; DoNotSchedule requires them.
+  zones: ScheduleAnyway
+  hosts: ScheduleAnyway
+  # Sets broker.rack to the zone of the pod's host. It creates a ClusterRole that may read nodes.
+  rackFromZone: false
+
+restart:
+  # A pod that is told to stop waits up to this long for /can-stop. 0 disables the wait.
+  waitSeconds: 300
+  # Whether it stops although partitions with one replica go offline.
+  allowSingleReplica: true
+  # The additional time for the shutdown itself.
+  shutdownSeconds: 60
+
+podDisruptionBudget:
+  enabled: true
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. It enables TLS on all listeners, and for the registry.
+  secretName: ""
+
+auth:
+  # A Secret with the key `password`, which the nodes use among themselves. It enables SCRAM for clients.
+  nodeSecretName: ""
+  # A Secret with a key for each user, whose value is the password. Each install and upgrade applies it.
+  usersSecretName: ""
+  # Enables ACLs: users other than superUsers can then do only what an ACL allows.
+  acls: false
+  superUsers: []
+
+external:
+  # Creates a Service for each broker.
+  enabled: false
+  type: NodePort
+  # The name that clients use for a broker; {ordinal} stands for the pod's number. LoadBalancer requires it.
+  # With NodePort, the default is the IP address of the pod's host.
+  host: ""
+  # With NodePort, each broker has this port plus its ordinal. With LoadBalancer, the port is 9094.
+  firstNodePort: 31090
+  # Of the services. {ordinal} is replaced here too.
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+console:
+  enabled: false
+  # Additional host names by which browsers reach it, such as that of an Ingress.
+  hosts: []
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 512Mi}
+
+registry:
+  # Serves a schema registry on port 8081 of each broker.
+  enabled: false
+
+metrics:
+  # Adds the prometheus.io annotations to the pods.
+  annotations: false
+  podMonitor:
+    # Needs the Prometheus Operator.
+    enabled: false
+    interval: 30s
+    labels: {}
+
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
+# Additional environment variables of the nodes. KAFKA_ variables are settings, and can come from Secrets.
+extraEnv: []
+
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  # Otherwise each start would visit every segment file.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}

@@ -1,0 +1,35 @@
+"""Writes with acks=all until its standard input closes, and then checks every record: load.py BOOTSTRAP TOPIC KEY=VALUE...
+
+It runs in the network of the cluster. The settings are librdkafka's.
+"""
+
+import json
+import sys
+
+from confluent_kafka import Consumer, TopicPartition
+
+from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated
+
+PARTITIONS = 3
+
+
+def main(bootstrap, topic, *pairs):
+    settings = dict(pair.split("=", 1) for pair in pairs)
+    load = RecordedLoad(bootstrap, topic, PARTITIONS, burst=5, pause_s=0.05, **settings).start()
+    sys.stdin.read()
+    load.finish()
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "check", "enable.partition.eof": True, **settings})
+    consumer.assign([TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
+    places, ended = {}, set()
+    while len(ended) < PARTITIONS:
+        message = consumer.poll(60)
+        if message.error():
+            ended.add(message.partition())
+        else:
+            places.setdefault(int(message.value().split()[0]), []).append((message.partition(), message.offset()))
+    assert_nothing_lost_or_duplicated(load, places)
+    sys.stdout.write(json.dumps({"acknowledged": len(load.acknowledged), "failures": load.failures}))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
