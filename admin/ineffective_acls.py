@@ -73,17 +73,25 @@ def _problem_with_host(client: Client, host: str) -> str | None:
     return None if compared == host else f"{host} is compared as {compared}: give it in that form"
 
 
+def is_user_list(name: str) -> bool:
+    return _USERS.fullmatch(name) is not None
+
+
+def canonical_user(name: str) -> str:
+    """Returns a name as a broker writes it: a distinguished name has no spaces around its separators."""
+    name = name.strip()
+    return _AROUND_SIGNS.sub(lambda found: found[0].strip(), name) if _DISTINGUISHED.match(name) else name
+
+
 def _problem_with_user(principal: str) -> str | None:
     kind, _, name = principal.partition(":")
     if kind.lower() != "user":
         return None  # Kafka may be configured with other principal types.
-    if _USERS.fullmatch(name):
+    if is_user_list(name):
         return f"{principal} is compared as one name: make an ACL for each user"
     if name.endswith(WILDCARD) and name != WILDCARD:
         return f"{principal} is compared with its *: name one user, or all with User:*"
-    compared = name.strip()
-    if _DISTINGUISHED.match(compared):
-        compared = _AROUND_SIGNS.sub(lambda found: found[0].strip(), compared)
+    compared = canonical_user(name)
     if principal != f"User:{compared}":
         return f"{principal} is compared with User:{compared}: give it in that form"
     return None

@@ -7,6 +7,7 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
+from admin.ineffective_acls import canonical_user, is_user_list
 from admin.name_matching import did_you_mean
 from admin.quantities import parse_size
 
@@ -33,6 +34,36 @@ def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
     if not 0 < number < math.inf:
         raise QuotaSyntaxError(f"{text}: it must be greater than 0; `quota unset` removes a quota")
     return key, number
+
+
+def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | None]:
+    """ACLs name a user as User:alice, but quotas as alice."""
+    user = entity.get("user") or ""
+    kind, _, name = user.partition(":")
+    return {**entity, "user": name} if kind.lower() == "user" and name else dict(entity)
+
+
+def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
+    """Returns a message for each name that is unlikely to match a client, because brokers compare names literally."""
+    found = []
+    for word, kind in KINDS.items():
+        name = entity.get(kind)
+        if name is None:
+            continue
+        if name in ("*", "<default>"):
+            advice = f"the default for all is default-{word}"
+        elif "*" in name:
+            advice = "quotas have no patterns"
+        elif kind != "user":
+            continue
+        elif is_user_list(name):
+            advice = "set a quota for each user"
+        elif (meant := canonical_user(without_principal_type(entity)["user"] or "")) != name:
+            advice = f"write it as {meant}"
+        else:
+            continue
+        found.append(f"the quota of {word} {name} applies only to exactly that name: {advice}")
+    return found
 
 
 def format_entity(entity: Mapping[str, str | None]) -> str:

@@ -10,7 +10,7 @@ from typing import Final, NoReturn, TypeAlias
 from client.client import Client
 from client.settings import Settings
 from commands.kafka.connection import node_file, open_client, read_properties
-from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode
+from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode, warn
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
@@ -57,6 +57,14 @@ def usage_error(options: argparse.Namespace, problem: str) -> NoReturn:
     """Exits with a usage error, as argparse does."""
     parser: argparse.ArgumentParser = options.parser
     parser.error(problem)
+
+
+def wanted_states(options: argparse.Namespace, known: Sequence[str]) -> set[str]:
+    """Returns the values of --state in lower case. A newer cluster may have more states than `known`."""
+    wanted = {state.lower() for state in options.state}
+    for state in sorted(wanted - {each.lower() for each in known}):
+        warn(f"--state {state} may match nothing: the known states are {', '.join(known)}")
+    return wanted
 
 
 def add_names(

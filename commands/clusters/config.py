@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from admin.ineffective_settings import find_ineffective_changes
 from admin.name_matching import is_pattern, match_names, unknown_name_error
 from admin.settings import config_error_hints, known_keys
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
-from client.escaping import escape
 from client.exits import OK
 from commands.clusters.arguments import add_action, add_actions, add_names, client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.names import names_in
 from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
-from commands.terminal.rows import Column, Row, show
+from commands.terminal.rows import Column, Row, show, warn
 from config.dead_letters import TOPIC_NAME
 
 KINDS: Final = {
@@ -94,8 +93,10 @@ def _run_change(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         for resource in _resolve_resources(client, options.kind, options.name):
             with attempts.attempt(resource.name or options.kind):
+                problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
                 with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
                     alter_configs(client, resource, settings, removed)
+                warn(*problems)
                 result = "set" if settings else "unset"
                 rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
         if options.kind == "group" and rows and settings.get(TOPIC_NAME):
@@ -110,7 +111,7 @@ def _warn_of_dead_letter_topic(client: Client, name: str) -> None:
     from admin.dead_letters.topics import check_topic
 
     if problem := check_topic(client, name).problem:
-        print(f"barnabas: warning: dead letters will be lost, because {escape(problem)}", file=sys.stderr)
+        warn(f"dead letters will be lost, because {problem}")
 
 
 def _check_keys(kind: str, keys: Iterable[str]) -> None:

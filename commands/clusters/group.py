@@ -20,7 +20,7 @@ from client.errors import ClientError, check
 from client.exits import OK
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
 from client.offsets import Offsets, within_log
-from commands.clusters.arguments import add_action, add_actions, client_of, output_format
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.clusters.attempts import Attempts
 from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
@@ -28,6 +28,10 @@ from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
 
 _NAMES = "a name, or a pattern such as 'order*'"
+_STATES = (
+    *("Empty", "Stable", "PreparingRebalance", "CompletingRebalance"),
+    *("Assigning", "Reconciling", "NotReady", "Dead"),
+)
 _OF_TOPICS = "only in this topic, or in some of its partitions as TOPIC:0,1 (repeatable)"
 
 
@@ -105,7 +109,7 @@ def _add_change_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _run_list(options: argparse.Namespace) -> int:
-    wanted = {state.lower() for state in options.state}
+    wanted = wanted_states(options, _STATES)
     with client_of(options) as client:
         groups = _find_groups(client, options.names, with_others=options.all)
     rows = (

@@ -273,6 +273,8 @@ def _run_level(options: argparse.Namespace) -> int:
                 registry.set_level(options.set, name)
             elif options.unset and registry.level(name) is not None:
                 registry.unset_level(name)
+            elif options.unset:
+                print(escape(f"The subject {name} had no level of its own"), file=sys.stderr)
         default = registry.level()
         rows = [_level_row(name, name and registry.level(name), default) for name in names]
     show(rows, (Column("subject"), Column("level"), Column("source")), output_format(options))

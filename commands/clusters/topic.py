@@ -28,7 +28,7 @@ from commands.clusters.arguments import add_action, add_actions, add_names, clie
 from commands.clusters.attempts import Attempts
 from commands.clusters.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, Row, show, show_details
+from commands.terminal.rows import Column, Row, note, show, show_details, warn
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
 
@@ -195,12 +195,15 @@ def _run_create(options: argparse.Namespace) -> int:
                     if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
                         raise
                     is_new = False
+                    if settings or options.partitions or options.replicas:
+                        warn(f"{name} exists, and keeps its partitions, replicas and settings")
                 rows.append({"topic": name, "result": "created" if is_new else "exists already"})
     show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
 def _run_alter(options: argparse.Namespace) -> int:
+    from admin.ineffective_settings import find_ineffective_changes
     from client.configs import TOPIC, Resource, alter_configs
 
     settings = dict(options.settings)
@@ -212,8 +215,11 @@ def _run_alter(options: argparse.Namespace) -> int:
         for name in _find_topics(client, options.names):
             with attempts.attempt(name):
                 if settings or options.unset:
+                    resource = Resource(TOPIC, name)
+                    problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
                     with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
-                        alter_configs(client, Resource(TOPIC, name), settings, options.unset)
+                        alter_configs(client, resource, settings, options.unset)
+                    warn(*problems)
                 if options.partitions is not None:
                     add_partitions(client, {name: options.partitions})
                 rows.append({"topic": name, "result": "changed"})
@@ -235,6 +241,8 @@ def _run_delete(options: argparse.Namespace) -> int:
                 delete_topics(client, [name])
                 rows.append({"topic": name, "result": "deleted"})
     show(rows, (Column("topic"), Column("result")), output_format(options))
+    if not names:
+        note("Nothing was deleted: there is no such topic.", output_format(options))
     return attempts.code
 
 

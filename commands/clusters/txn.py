@@ -23,13 +23,17 @@ from client.transactions import (
     find_hanging,
     list_transactions,
 )
-from commands.clusters.arguments import add_action, add_actions, client_of, output_format
+from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.clusters.partitions import partitions_in
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show, show_details
 
 IDLE: Final = "20m"
 """Above the default transaction.max.timeout.ms of 15 minutes."""
+_STATES: Final = (
+    *("Empty", "Ongoing", "PrepareCommit", "PrepareAbort"),
+    *("CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"),
+)
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -78,7 +82,7 @@ _LIST_COLUMNS = (
 
 
 def _run_list(options: argparse.Namespace) -> int:
-    wanted = {state.lower() for state in options.state}
+    wanted = wanted_states(options, _STATES)
     with client_of(options) as client:
         rows = [each._asdict() for each in list_transactions(client) if not wanted or each.state.lower() in wanted]
     show(rows, _LIST_COLUMNS, output_format(options))

@@ -3,9 +3,11 @@ ConfigCommand.describeQuotaConfigs."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from admin.quotas import find_ineffective_names
 from client.client import Client
 from client.escaping import escape
 from client.java_order import hash_order
@@ -59,6 +61,8 @@ def alter(
     if missing:
         raise UsageError(f"Invalid config(s): {','.join(missing)}")
     alter_quotas(client, entity, {key: _number(key, text) for key, text in added.items()}, deleted)
+    for problem in find_ineffective_names(entity) if added else ():
+        print(f"WARN {escape(problem)}", file=sys.stderr)
 
 
 def _format_entity(kind: _Kind, name: str | None) -> str:

@@ -95,6 +95,13 @@ def note(text: str, form: OutputFormat) -> None:
     print(escape(text), file=sys.stdout if form is OutputMode.TABLE else sys.stderr)
 
 
+def warn(*problems: str) -> None:
+    """Prints warnings about a command that succeeds, but perhaps not as the user expects."""
+    sys.stdout.flush()
+    for problem in problems:
+        print(f"barnabas: warning: {escape(problem)}", file=sys.stderr)
+
+
 def show_details(
     things: Iterable[Row], facts: Sequence[Column], lists: Mapping[str, Sequence[Column]], form: OutputFormat
 ) -> None:

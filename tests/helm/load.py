@@ -1,6 +1,6 @@
-"""Writes with acks=all until its standard input closes, and then checks every record: load.py BOOTSTRAP TOPIC KEY=VALUE...
+"""Writes with acks=all until its standard input closes, and then checks every record.
 
-It runs in the network of the cluster. The settings are librdkafka's.
+It runs in the network of the cluster. Its arguments are BOOTSTRAP TOPIC KEY=VALUE..., with settings of librdkafka.
 """
 
 import json

@@ -173,10 +173,8 @@ def issue_certificate(kubernetes):
     directory = kubernetes.directory / "certificates"
     directory.mkdir(exist_ok=True)
     new_key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -config /dev/null"
-    names = f"DNS:*.kafka-nodes.default.svc.cluster.local,DNS:{BOOTSTRAP}"
-    commands = [
-        f"{new_key} -subj /CN=kafka -CA ca.crt -CAkey ca.key -addext subjectAltName={names} -keyout tls.key -out tls.crt"
-    ]
+    names = f"-addext subjectAltName=DNS:*.kafka-nodes.default.svc.cluster.local,DNS:{BOOTSTRAP}"
+    commands = [f"{new_key} -subj /CN=kafka -CA ca.crt -CAkey ca.key {names} -keyout tls.key -out tls.crt"]
     if not (directory / "ca.crt").exists():
         usage = "-addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign"
         commands.insert(0, f"{new_key} -subj /CN=ca {usage} -keyout ca.key -out ca.crt")

@@ -1,0 +1,67 @@
+"""Detects changes of settings that a cluster accepts, although they change nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import Final
+
+from admin.name_matching import did_you_mean
+from admin.settings import SOURCES, key_table
+from client.client import Client
+from client.configs import BROKER, Resource, describe_configs
+from client.errors import ClientError
+from client.listing import some_of
+
+TIMEOUT_S: Final = 3.0
+OWN_KEY: Final = "metrics.port"
+"""Only Barnabas has this setting."""
+
+
+def find_ineffective_changes(
+    client: Client, kind: str, resource: Resource, changed: Collection[str], removed: Collection[str]
+) -> list[str]:
+    """Returns warnings. Call it before the change. If the cluster cannot be asked, the change itself will say so."""
+    found: list[str] = []
+    with suppress(ClientError), client.timeout(TIMEOUT_S):
+        found.extend(_not_set(client, kind, resource, removed))
+        found.extend(_ignored(client, kind, changed))
+        if kind == "cluster":
+            found.extend(_overridden(client, [*changed, *removed]))
+    return found
+
+
+def _not_set(client: Client, kind: str, resource: Resource, removed: Collection[str]) -> Iterator[str]:
+    if not removed:
+        return
+    sources = {each.name: SOURCES.get(each.config_source) for each in describe_configs(client, [resource])[resource]}
+    owner = "the cluster" if kind == "cluster" else f"{kind} {resource.name}"
+    for key in removed:
+        source = sources.get(key)
+        if source in ("file", "cluster", "broker") and source != kind:
+            yield f"{key} was not set for {owner}: its value comes from the {source}, and stays"
+        elif source != kind:
+            known = key_table(kind)
+            yield f"{key} was not set for {owner}{'' if key in known else did_you_mean(key, known)}"
+
+
+def _ignored(client: Client, kind: str, changed: Collection[str]) -> Iterator[str]:
+    from config.definition import Effect
+
+    table = key_table(kind)
+    ignored = [key for key in changed if key in table and table[key].effect is Effect.NONE]
+    if ignored:
+        broker = Resource(BROKER, str(min(client.retry(client.view).nodes)))
+        if describe_configs(client, [broker], keys=[OWN_KEY])[broker]:
+            yield from (f"{key} is stored, but has no effect in Barnabas" for key in ignored)
+
+
+def _overridden(client: Client, keys: Collection[str]) -> Iterator[str]:
+    brokers: dict[str, list[int]] = {}
+    for node in sorted(client.retry(client.view).nodes):
+        resource = Resource(BROKER, str(node))
+        for entry in describe_configs(client, [resource], keys=list(keys))[resource]:
+            if SOURCES.get(entry.config_source) == "broker":
+                brokers.setdefault(entry.name, []).append(node)
+    for key, nodes in brokers.items():
+        yield f"{key} does not change on broker {some_of(nodes)}, because of its own value: see `config unset broker`"

@@ -1,0 +1,71 @@
+"""`cluster health` and `cluster can-stop` on real clusters, and rolling restarts under load."""
+
+import json
+
+import pytest
+
+from protocol.errors import ErrorCode
+from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
+from tests.support.lines import run_line
+from tests.support.waiting import wait_until
+from tests.support.wire import produce
+from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
+
+
+def test_health_and_can_stop_see_dedicated_controllers(tmp_path):
+    with running_cluster(Cluster(tmp_path, (CONTROLLER,) * 3 + (BROKER,), is_static=True)) as cluster:
+
+        def run(words):
+            return run_line(f"cluster {words}", cluster.bootstrap)
+
+        wait_until(lambda: run("health").code == 0)
+        assert run("can-stop 2 --wait --timeout 2m").code == 0
+        cluster.nodes[1].stop()
+        health = run("health --table")
+        assert health.code == 1 and "not healthy" in health.out
+        wait_until(lambda: "controller 1 is down" in run("health --table").out)
+        refused = run("can-stop 2 --wait --timeout 1s")
+        assert refused.code == 1 and [each["kind"] for each in json.loads(refused.out)["obstacles"]] == ["quorum"]
+        cluster.nodes[2].stop()
+        health = run("health")
+        assert health.code == 1 and json.loads(health.out)["has_quorum"] is False
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("program", ["barnabas", "kafka"])
+def test_a_gated_rolling_restart_fails_no_write(program, tmp_path):
+    cluster = Cluster(
+        tmp_path, (COMBINED,) * 3, {"min.insync.replicas": "2", "controller.quorum.fetch.timeout.ms": "2000"}
+    )
+    for node in cluster.nodes.values():
+        node.is_kafka = program == "kafka"
+    with running_cluster(cluster):
+        bootstrap = cluster.bootstrap
+        assert run_line("topic create orders -p 6 -r 3", bootstrap).code == 0
+        assert run_line("topic create probe -r 3", bootstrap).code == 0
+        load = RecordedLoad(bootstrap, "orders", 6, burst=20, pause_s=0.02).start()
+
+        def probe():
+            """Unlike the producer, these requests are not retried, so they show even a short outage."""
+            codes = [produce(node.bootstrap, "probe", b"x") for node in cluster.running_brokers]
+            assert set(codes) <= {ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER}
+            return ErrorCode.NONE in codes
+
+        try:
+            for node in cluster.nodes.values():
+                gate = run_line(f"cluster can-stop {node.id} --wait --timeout 2m", bootstrap)
+                assert gate.code == 0, gate
+                node.kill() if node.id == 2 else node.stop()
+                refused = run_line(f"cluster can-stop {node.id % 3 + 1} --table", bootstrap)
+                assert refused.code == 1 and f"not in sync: broker {node.id}" in refused.out, refused
+                wait_until(probe, "a write while the node is down")
+                written = len(load.acknowledged)
+                wait_until(lambda written=written: len(load.acknowledged) > written + 100)
+                node.launch()  # The next check has to wait for it.
+            wait_until(lambda: run_line("cluster health", bootstrap).code == 0)
+            load.finish()
+        finally:
+            load.stop()
+        assert load.failures == []
+        assert_nothing_lost_or_duplicated(load, read_values(bootstrap, "orders", 6))
+        print(f"{program}: {len(load.acknowledged)} records acknowledged")  # noqa: T201

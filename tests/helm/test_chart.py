@@ -1,0 +1,134 @@
+"""The chart without a cluster: Helm's checks, the nodes' properties, and the decisions of its scripts."""
+
+import importlib
+import json
+import shutil
+import subprocess
+import sys
+import tomllib
+
+import pytest
+import yaml
+
+from config.properties import load_node_config
+from tests.support.needs import needs_tool
+from tests.support.node import ROOT
+
+CHART = ROOT / "ops/helm/barnabas"
+EVERYTHING = (
+    "tls.secretName=tls,auth.nodeSecretName=nodes,auth.usersSecretName=users,auth.acls=true,external.enabled=true,"
+    "console.enabled=true,registry.enabled=true,metrics.podMonitor.enabled=true,spread.rackFromZone=true,"
+    "config.log\\.retention\\.bytes=10737418240"
+)
+
+
+@pytest.fixture
+def script(monkeypatch):
+    """Imports one of the chart's scripts."""
+    monkeypatch.syspath_prepend(CHART / "files")
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    yield importlib.import_module
+    for each in (CHART / "files").glob("*.py"):
+        sys.modules.pop(each.stem, None)
+
+
+def helm(*words):
+    needs_tool(shutil.which("helm") is not None, "helm")
+    return subprocess.run(["helm", *words], capture_output=True, text=True)
+
+
+def render(values):
+    done = helm("template", "kafka", CHART, f"--set={values}")
+    assert done.returncode == 0, done.stderr
+    return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout) if each}
+
+
+@pytest.mark.parametrize(
+    ("layout", "ids"), [("single", [0]), ("combined", [0, 1, 2]), ("dedicated", [0, 1, 2, 9000, 9001, 9002])]
+)
+def test_each_pod_gets_valid_properties(layout, ids, script, tmp_path, monkeypatch):
+    values = f"layout={layout},{EVERYTHING}"
+    linted = helm("lint", "--strict", CHART, f"--set={values}")
+    assert linted.returncode == 0, linted.stdout
+    manifests = render(values)
+    data = manifests["ConfigMap", "kafka"]["data"]
+    properties = script("properties")
+    monkeypatch.setattr(properties, "RUN", tmp_path)
+    configs = []
+    for pod in data["pods"].split():
+        found = properties.node_properties(pod, json.loads(data["settings.json"]), 'a"\\ü', "10.0.0.1")
+        configs.append(load_node_config(properties.write_properties("server.properties", found)).config)
+    assert [each.node_id for each in configs] == ids
+    assert sum(each.is_controller for each in configs) == min(3, len(ids))
+    assert configs[0].log_retention_bytes == 10737418240
+    (container, _) = manifests["StatefulSet", "kafka"]["spec"]["template"]["spec"]["containers"]
+    assert ("lifecycle" in container) == (("PodDisruptionBudget", "kafka") in manifests) == (layout != "single")
+
+
+def test_more_brokers_restart_no_pod():
+    three, five = (render(f"{EVERYTHING},brokers.replicas={count}")["StatefulSet", "kafka"]["spec"] for count in (3, 5))
+    assert three["template"] == five["template"]
+
+
+@pytest.mark.parametrize(
+    ("values", "reason"),
+    [
+        ("brokers.replica=3", "replica"),
+        ("controllers.replicas=2", "replicas"),
+        ("brokers.replicas=2", "layout=single"),
+        ("auth.usersSecretName=users", "need auth.nodeSecretName"),
+        ("external.enabled=true,external.type=LoadBalancer,external.host=one.example", "a name of its own"),
+        ("config.node\\.id=1", "the chart sets it"),
+    ],
+)
+def test_bad_values_are_refused(values, reason):
+    done = helm("template", "kafka", CHART, f"--set={values}")
+    assert done.returncode != 0 and reason in done.stderr
+
+
+def test_the_chart_has_the_version_of_the_package():
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+
+
+@pytest.mark.parametrize(
+    ("others", "may_create", "expected"),
+    [
+        ((), True, "create"),
+        (("empty", "empty"), True, "create"),
+        (("empty", "empty"), False, "wait"),
+        (("empty", "down"), True, "wait"),
+        (("down", "down"), True, "wait"),
+        (("down", "A"), True, "A"),
+        (("empty", "empty", "A"), True, "A"),
+        (("A", "B"), True, "wait"),
+    ],
+)
+def test_a_cluster_is_created_only_if_every_volume_is_empty(others, may_create, expected, script):
+    identities = {"empty": {"cluster_id": None}, "down": None, "A": {"cluster_id": "A"}, "B": {"cluster_id": "B"}}
+    found = {f"pod-{number}": identities[each] for number, each in enumerate(others)}
+    decision = script("start").decide(found, may_create=may_create)
+    assert (decision.cluster_id or ("wait" if decision.waits_for else "create")) == expected
+
+
+def test_a_pod_that_has_taken_over_an_address_does_not_count(script, monkeypatch):
+    pod = script("pod")
+    monkeypatch.setattr(pod, "get", lambda *_: (200, json.dumps({"cluster_id": None, "hosts": ["b"]})))
+    assert [each is not None for each in pod.identities(["a", "b"]).values()] == [False, True]
+
+
+def test_the_hook_announces_its_intent_and_then_asks_about_all_stopping_nodes(script, monkeypatch):
+    pre_stop, paths = script("pre_stop"), []
+
+    def get(host, path, *_):
+        paths.append(path)
+        return (503, "no") if "can-stop" in path else (200, json.dumps({"node": 0}))
+
+    def identities(hosts):
+        assert paths == ["/stop-intent?seconds=120"]
+        return {"a": {"node": 1, "is_stopping": True}, "b": {"node": 2, "is_stopping": False}, "c": None}
+
+    for name, value in {"get": get, "identities": identities, "other_hosts": lambda *_: []}.items():
+        monkeypatch.setattr(pre_stop, name, value)
+    assert pre_stop.why_wait("kafka-0", {}, allows_single_replica=True) == "no"
+    assert paths[-1] == "/can-stop?nodes=0,1&allow-single-replica=true"
