@@ -21,17 +21,18 @@ class RemoteRecords(NamedTuple):
     first_batch_size: int = 0
     aborted: Sequence[AbortedTransaction] = ()
 
-    def first_bytes(self, size: int) -> list[FileRange]:
-        ranges = []
+    def part(self, position: int, size: int) -> list[FileRange]:
+        ranges, end = [], position + size
         for each in self.ranges:
-            if size > 0:
-                ranges.append(FileRange(each.file, each.position, min(each.size, size), each.disk))
-            size -= each.size
+            if position < each.size and end > 0:
+                start = max(position, 0)
+                ranges.append(FileRange(each.file, each.position + start, min(end, each.size) - start, each.disk))
+            position, end = position - each.size, end - each.size
         return ranges
 
-    def read(self) -> bytes:
-        """Returns the bytes. This may wait for the disk."""
-        return b"".join(each.read(0, each.size) for each in self.ranges)
+    def pread(self, size: int, position: int) -> bytes:
+        """Reads as if the ranges were one file. This may wait for the disk."""
+        return b"".join(each.read(0, each.size) for each in self.part(position, size))
 
 
 class RemoteReader(Protocol):

@@ -7,8 +7,9 @@ ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRe
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Iterable
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from broker.sharing.acquisition import LogBatch
 from protocol.errors import ApiError, ErrorCode
@@ -20,10 +21,15 @@ from protocol.records.batch import (
     NO_PRODUCER_ID,
     TRANSACTIONAL_FLAG,
 )
+from protocol.wire import Buffer
 from storage.failures import storage_error
 from storage.files import File
 from storage.log import Log
 from storage.log_slice import LogSlice
+from storage.transaction_index import AbortedTransaction
+
+if TYPE_CHECKING:
+    from broker.replication.remote_tier import RemoteRecords
 
 _HEADER: Final = Struct(">qi4xb4xhi8xqq")
 """Base offset, length, magic, attributes, last offset delta, max timestamp, producer id."""
@@ -43,7 +49,7 @@ class BatchQuery(NamedTuple):
 class FoundBatches(NamedTuple):
     first_offset: int
     """The first offset of the search that the log has. Compaction has removed the ones before."""
-    file: File | None
+    file: File | RemoteRecords | None
     batches: list[LogBatch]
     aborted: list[LogBatch]
 
@@ -58,7 +64,8 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, wait: bool) -> F
     if found.file is None or found.first_offset > search.first_offset:
         return FoundBatches(found.first_offset, None, [], [])
     try:
-        batches = _read_headers(found.file, found.position, found.position + found.size, search.last_offset, wait)
+        read = found.file.pread if wait else found.file.pread_nowait
+        batches = _read_headers(read, found.position, found.position + found.size, search.last_offset)
     except BlockingIOError:
         raise
     except OSError as error:
@@ -67,11 +74,26 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, wait: bool) -> F
     return FoundBatches(search.first_offset, found.file, batches, aborted)
 
 
-def _read_headers(file: File, position: int, end: int, last_offset: int, wait: bool) -> list[LogBatch]:
+def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int) -> FoundBatches:
+    """Like `find_batches`, for records that were read from remote storage up to `end_offset`. This blocks."""
+    try:
+        batches = _read_headers(records.pread, 0, records.size, search.last_offset)
+    except OSError as error:
+        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"reading the cache of remote storage: {error}") from error
+    first_offset = batches[0].base_offset if batches else end_offset
+    if first_offset > search.first_offset or not batches:
+        return FoundBatches(first_offset, None, [], [])
+    aborted = _batches_in(records.aborted, batches) if search.is_read_committed else []
+    return FoundBatches(search.first_offset, records, batches, aborted)
+
+
+def _read_headers(
+    read: Callable[[int, int], Buffer | None], position: int, end: int, last_offset: int
+) -> list[LogBatch]:
     batches: list[LogBatch] = []
     chunk_bytes = _HEADER.size
     while position < end:
-        data = file.pread(chunk_bytes, position) if wait else file.pread_nowait(chunk_bytes, position)
+        data = read(chunk_bytes, position)
         if data is None:
             raise BlockingIOError
         if len(data) < _HEADER.size:
@@ -99,11 +121,14 @@ def _read_headers(file: File, position: int, end: int, last_offset: int, wait: b
 
 
 def _aborted_batches(log: Log, found: LogSlice, batches: list[LogBatch]) -> list[LogBatch]:
-    of_transactions = [batch for batch in batches if batch.producer_id != NO_PRODUCER_ID]
-    if not of_transactions:
+    if all(batch.producer_id == NO_PRODUCER_ID for batch in batches):
         return []
     found.size = batches[-1].position + batches[-1].size - found.position
+    return _batches_in(log.aborted_in(found, batches[0].base_offset), batches)
+
+
+def _batches_in(transactions: Iterable[AbortedTransaction], batches: list[LogBatch]) -> list[LogBatch]:
     offsets: defaultdict[int, list[range]] = defaultdict(list)
-    for each in log.aborted_in(found, batches[0].base_offset):
+    for each in transactions:
         offsets[each.producer_id].append(range(each.first_offset, each.last_offset + 1))
-    return [batch for batch in of_transactions if any(batch.last_offset in each for each in offsets[batch.producer_id])]
+    return [batch for batch in batches if any(batch.last_offset in each for each in offsets[batch.producer_id])]

@@ -7,7 +7,7 @@ batch of n records would otherwise be decoded n times.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -16,7 +16,9 @@ from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.ids import Uuid
 from protocol.records.batch import iter_batches
 from protocol.records.record import Record
+from protocol.wire import Buffer
 from storage.log import Log
+from storage.readable_log import RemoteOffsetError
 
 GONE: Final = "The record is no longer in the log."
 UNREADABLE: Final = "The record's batch cannot be decoded."
@@ -61,8 +63,7 @@ class OriginalRecords:
         key = source.key.topic_id, source.key.partition, replica.state.leader_epoch
         index = next((at for at, each in enumerate(self._cache) if each[0] == key and offset in each[1].offsets), None)
         if index is None:
-            limit = replica.settings.rules.max_decompressed_bytes
-            batch: _DecodedBatch = await source.read_in_thread(partial(_decode_batch, replica.log, offset, limit))
+            batch = await _read_batch(source, offset)
         else:
             batch = self._cache.pop(index)[1]
         self._cache = [*self._cache[1 - CACHE_BATCHES :], (key, batch)]
@@ -81,16 +82,41 @@ class OriginalRecords:
             self._timer = None
 
 
-def _decode_batch(log: Log, offset: int, max_decompressed_bytes: int) -> _DecodedBatch:
+async def _read_batch(source: SharePartition, offset: int) -> _DecodedBatch:
+    """Raises ApiError while remote storage is unavailable, so that the dead letter waits for its record."""
+    log, limit = source.replica.log, source.replica.settings.rules.max_decompressed_bytes
+    read: Callable[[], Buffer] = partial(_read_local, log, offset)
+    reader = source.remote_reader
+    if reader is not None and log.is_remote(offset):
+        try:
+            records = await reader.read(source.replica, offset, 1, is_read_committed=False)
+        except ApiError as error:
+            if error.code != ErrorCode.CORRUPT_MESSAGE:
+                raise
+            return _DecodedBatch(range(offset, offset + 1), {}, problem=UNREADABLE)
+        read = partial(records.pread, records.first_batch_size, 0)
+    batch: _DecodedBatch = await source.read_in_thread(partial(_decode_batch, read, offset, limit, reader is not None))
+    return batch
+
+
+def _read_local(log: Log, offset: int) -> Buffer:
+    return log.read(offset, 1, max_offset=log.log_end_offset).read()
+
+
+def _decode_batch(
+    read: Callable[[], Buffer], offset: int, max_decompressed_bytes: int, has_store: bool
+) -> _DecodedBatch:
     offsets = range(offset, offset + 1)
     try:
-        for batch in iter_batches(log.read(offset, 1, max_offset=log.log_end_offset).read()):
+        for batch in iter_batches(read()):
             offsets = range(min(offset, batch.base_offset), batch.next_offset)
             if not batch.is_control:
                 records = {record.offset: record for record in batch.records(max_decompressed_bytes)}
                 size = sum(map(_size_of, records.values())) + _RECORD_OVERHEAD_BYTES * len(records)
                 return _DecodedBatch(offsets, records, size)
     except (ApiError, DecodeError) as error:
+        if isinstance(error, RemoteOffsetError) and has_store:
+            raise  # Local retention has just deleted the segment.
         if not (isinstance(error, ApiError) and error.code == ErrorCode.OFFSET_OUT_OF_RANGE):
             return _DecodedBatch(offsets, {}, problem=UNREADABLE)
     return _DecodedBatch(offsets, {})

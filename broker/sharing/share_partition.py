@@ -12,7 +12,7 @@ import asyncio
 import logging
 import math
 from bisect import bisect_left
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, Protocol
@@ -27,11 +27,12 @@ from broker.coordinator.share_state.values import (
     StateResult,
 )
 from broker.replication.leader.fetch_reader import records_at
+from broker.replication.remote_tier import RemoteReader, RemoteRecords
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS
 from broker.sharing import acquisition
 from broker.sharing.acquisition import AcquireParams
-from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, readable_end
+from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, find_remote_batches, readable_end
 from broker.sharing.context import SharingContext
 from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange, largest_timeout
 from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
@@ -40,9 +41,12 @@ from broker.sharing.state_recovery import recover_state
 from broker.sharing.views import LockTimeout, PartitionView, RunView
 from config.definition import offset_reset_duration_ms
 from protocol.errors import ApiError, ErrorCode, StorageError
+from storage.readable_log import RemoteOffsetError
 
 logger = logging.getLogger(__name__)
 
+REMOTE_READ_BYTES: Final = 1 << 20
+"""A member takes a few hundred records, but its request usually allows 50 MB."""
 SEARCHES_AT_ONCE: Final = 4
 """How often one loop iteration looks further, after finding only gaps, aborted records and delayed ones."""
 VERIFY_INTERVAL_S: Final = 5.0
@@ -124,6 +128,7 @@ class SharePartition:
         """No lock ends before this time."""
         self._is_wake_scheduled = False
         self._is_reading_disk = False
+        self._remote_read: asyncio.Task[Any] | None = None
         self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
 
     # Loading and closing.
@@ -164,13 +169,16 @@ class SharePartition:
         elif strategy == "latest":
             self._begin(replica_log.high_watermark, stored)
         elif strategy == "earliest":
-            self._begin(replica_log.local_start_offset, stored)
+            self._begin(replica_log.earliest_offset(is_local=self.remote_reader is None).offset, stored)
         else:
             since_ms = max(0, self._context.clock.wall_ms() - offset_reset_duration_ms(strategy))
             limit = self.replica.settings.rules.max_decompressed_bytes
-            search = self.read_in_thread(
-                partial(replica_log.offset_for_timestamp, since_ms, max_decompressed_bytes=limit)
-            )
+            if (reader := self.remote_reader) is None:
+                search = self.read_in_thread(
+                    partial(replica_log.offset_for_timestamp, since_ms, max_decompressed_bytes=limit)
+                )
+            else:
+                search = self._start_remote(reader.offset_for_timestamp(self.replica, since_ms))
             search.add_done_callback(partial(self._on_time_found, stored, replica_log.high_watermark))
 
     def _on_time_found(self, stored: StateResult, end_offset: int, search: asyncio.Future[Any]) -> None:
@@ -250,6 +258,8 @@ class SharePartition:
             return
         self.failure = reason
         self._from_disk = None
+        if self._remote_read is not None:
+            self._remote_read.cancel()
         self.replica.listeners.pop(self.wake, None)
         if self._timer is not None:
             self._timer.cancel()
@@ -352,9 +362,30 @@ class SharePartition:
             reading.add_done_callback(partial(self._on_disk_read, search))
             return None
         except (ApiError, StorageError) as error:
+            if isinstance(error, RemoteOffsetError) and (reader := self.remote_reader) is not None:
+                self._is_reading_disk = True
+                reading = self._start_remote(self._find_remote(reader, search, end_offset))
+                reading.add_done_callback(partial(self._on_disk_read, search))
+                return None
             if isinstance(error, ApiError) and error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
                 return None  # Retention is moving the log's start on another thread.
             raise self._handle_read_error(error) from None
+
+    @property
+    def remote_reader(self) -> RemoteReader | None:
+        return self._context.replicas.remote_reader(self.replica)
+
+    def _start_remote(self, read: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
+        self._remote_read = self._loop.create_task(read)
+        return self._remote_read
+
+    async def _find_remote(self, reader: RemoteReader, search: BatchQuery, end_offset: int) -> FoundBatches:
+        max_bytes = min(search.max_bytes, REMOTE_READ_BYTES)
+        records = await reader.read(
+            self.replica, search.first_offset, max_bytes, is_read_committed=search.is_read_committed
+        )
+        found: FoundBatches = await self.read_in_thread(partial(find_remote_batches, records, search, end_offset))
+        return found
 
     def _on_disk_read(self, search: BatchQuery, reading: asyncio.Future[FoundBatches]) -> None:
         self._is_reading_disk = False
@@ -385,6 +416,8 @@ class SharePartition:
         last = batches[bisect_left(batches, taken[-1].last_offset, key=_LAST)]
         size = last.position + last.size - first.position
         assert found.file is not None
+        if isinstance(found.file, RemoteRecords):
+            return Delivery(taken, found.file.part(first.position, size), size)
         try:
             return Delivery(taken, records_at(self.replica.log, found.file, first.position, size), size)
         except StorageError as error:

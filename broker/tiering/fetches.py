@@ -21,8 +21,6 @@ from protocol.errors import ApiError, ErrorCode
 logger = logging.getLogger(__name__)
 
 RESULT_EXPIRY_S: Final = 5.0
-ERROR_DELAY_S: Final = 0.2
-"""Some clients fetch again at once after an error, and each fetch would be a request to a store that is failing."""
 
 _ReadKey = tuple[Replica, int, bool]
 """With the offset, and whether the isolation level is read_committed."""
@@ -92,8 +90,6 @@ class PendingFetches:
         finally:
             self.running -= 1
         self.durations.add(self._context.clock.monotonic() - started_s)
-        if isinstance(result, ErrorCode) or not result.size:
-            await asyncio.sleep(ERROR_DELAY_S)
         read.result = result
         read.expiry = asyncio.get_running_loop().call_later(RESULT_EXPIRY_S, self.release, *key)
         self._context.replicas.has_news(replica)

@@ -62,6 +62,7 @@ class RemoteLogManager:
         await self.copier.queue.close()
         await self.deleter.queue.close()
         await self.fetches.close()
+        await self.reader.close()
         await self.metadata.close()
         self._follower_starts.close()
         await self.storage.close()

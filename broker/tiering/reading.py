@@ -7,6 +7,7 @@ after which a consumer would skip records. Counterpart: RemoteLogManager.read an
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -33,6 +34,11 @@ from storage.transaction_index import AbortedTransaction
 logger = logging.getLogger(__name__)
 
 ERROR_INTERVAL_S: Final = 60.0
+ERROR_DELAY_S: Final = 0.2
+"""Some clients fetch again at once after an error, and each fetch would be a request to a store that is failing."""
+PREFETCHES_MAX: Final = 4
+PREFETCH_BYTES: Final = 4 << 20
+"""A read this close to the end of its segment starts the download of the next one."""
 
 
 class RemoteLogReader:
@@ -50,6 +56,12 @@ class RemoteLogReader:
             context.clock,
         )
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+        self._prefetches: set[asyncio.Task[None]] = set()
+
+    async def close(self) -> None:
+        for task in self._prefetches:
+            task.cancel()
+        await asyncio.gather(*self._prefetches, return_exceptions=True)
 
     @contextmanager
     def _reporting_errors(self, replica: Replica) -> Iterator[None]:
@@ -74,8 +86,14 @@ class RemoteLogReader:
         log, counters = replica.log, self._context.counters[replica.topic_partition.topic]
         truncations = log.truncations
         counters.fetch_requests += 1
-        with self._reporting_errors(replica):
-            records = await self._read(replica, offset, max_bytes, is_read_committed)
+        try:
+            with self._reporting_errors(replica):
+                records = await self._read(replica, offset, max_bytes, is_read_committed)
+        except ApiError:
+            await asyncio.sleep(ERROR_DELAY_S)
+            raise
+        if not records.size:
+            await asyncio.sleep(ERROR_DELAY_S)
         if log.truncations != truncations:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the log was truncated during the read")
         self.quota.record(records.size)
@@ -96,10 +114,23 @@ class RemoteLogReader:
             common_end = lineage.common_end(segment)
             found = await self._storage.read(segment, offset, max_bytes, min(common_end, end_offset))
             if found is not None and found.size:
+                self._prefetch_next(replica, segment, offset, found.upper_bound_offset, lineage)
                 aborted = await self._aborted(replica, offset, found.upper_bound_offset) if is_read_committed else ()
                 return RemoteRecords(found.ranges, found.size, found.first_batch_size, aborted)
             offset = max(common_end, offset + 1)
         return RemoteRecords()
+
+    def _prefetch_next(self, replica: Replica, segment: RemoteSegment, start: int, end: int, lineage: Lineage) -> None:
+        """Starts the next segment's download with the read that comes within PREFETCH_BYTES of this one's end."""
+        next_offset = segment.end_offset + 1
+        offsets = next_offset - segment.start_offset
+        threshold = max(next_offset - offsets * PREFETCH_BYTES // max(segment.size, 1), segment.start_offset)
+        if start <= threshold < end and replica.log.is_remote(next_offset) and len(self._prefetches) < PREFETCHES_MAX:
+            following = self._metadata.segments_of(replica).find(next_offset, lineage)
+            if following is not None:
+                task = asyncio.get_running_loop().create_task(self._storage.prefetch(following))
+                self._prefetches.add(task)
+                task.add_done_callback(self._prefetches.discard)
 
     async def _aborted(self, replica: Replica, start_offset: int, upper_bound: int) -> Sequence[AbortedTransaction]:
         """Returns the aborted transactions with records in the range. Their markers may be in any later segment."""

@@ -230,13 +230,8 @@ def _look_up(
     return None
 
 
-def _remote_reader(replica: Replica, context: RequestContext) -> RemoteReader | None:
-    tier = context.node.replicas.remote_tier
-    return tier.reader if tier is not None and replica.log.config.is_tiered else None
-
-
 def _tiered_offset(replica: Replica, timestamp: int, context: RequestContext) -> TimestampAndOffset:
-    reader, replica_log = _remote_reader(replica, context), replica.log
+    reader, replica_log = context.node.replicas.remote_reader(replica), replica.log
     if reader is None:
         return _NOTHING_TIERED
     offset = reader.tiered_end_offset(replica)
@@ -261,7 +256,7 @@ async def _search_some(searches: Sequence[_Search], remote_deadline: float, cont
     executor = context.node.executor
     futures: list[asyncio.Future[TimestampAndOffset | None]] = []
     for search in searches:
-        reader = _remote_reader(search.replica, context)
+        reader = context.node.replicas.remote_reader(search.replica)
         if reader is None:
             futures.append(executor.lane(f"{search.replica.log.log_dir}:read", READ_THREADS).run(_search(search)))
         else:

@@ -8,6 +8,8 @@ synced first, so a move never reduces durability. None of this blocks the event 
 A node that stops or crashes during a move resumes it at the next start. If it crashes between the two renames, only the
 future log exists; it is complete, and is adopted (`adopt`).
 
+Of a tiered log only the local segments are copied; the future log starts after the remote part, as a follower does.
+
 A quota limits the bytes copied per second (`throttles.py`).
 
 The move owns the future log until it replaces the old one. Counterpart: ReplicaAlterLogDirsManager and its thread,
@@ -30,6 +32,7 @@ from storage.directory import CheckpointJob, LogDirectory
 from storage.directory_names import NAME_BYTES_MAX, DirectoryKind, marked_name
 from storage.failures import TransientStorageError
 from storage.log import Log
+from storage.readable_log import RemoteOffsetError
 
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager
@@ -115,8 +118,8 @@ class DirectoryMoves:
             self._cancel(under_way)
         if replica.log.log_dir == path:
             return
-        if replica.log.config.is_tiered:
-            raise ApiError(ErrorCode.POLICY_VIOLATION, "a copy of a tiered log would lack its old leader epochs")
+        if replica.log.config.is_start_frozen:
+            raise ApiError(ErrorCode.POLICY_VIOLATION, "it is tiered, but this node has no store")
         if self._directories.offline:
             # The partition may have a future log there.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "no move can start while a log directory is offline")
@@ -150,7 +153,7 @@ class DirectoryMoves:
         move = _Move(replica, future.log_dir, future)
         if future.topic_id != replica.topic_id:
             self._set_aside(future)
-        elif replica.log.config.is_tiered:
+        elif replica.log.config.is_start_frozen:
             logger.warning("The move of %s to %s is cancelled: it is tiered.", replica.topic_partition, move.path)
             self._delete(replica.topic_partition)
         else:
@@ -265,7 +268,7 @@ class DirectoryMoves:
         assert future is not None
         future.update_high_watermark(current.high_watermark)
         is_change = future.advance_log_start_offset(min(current.log_start_offset, future.high_watermark))
-        if is_change or directory.is_checkpoint_due:
+        if is_change or directory.is_checkpoint_due or future.config.is_tiered:
             await self._manager.checkpoints.write(move.path, [future])
             if directory.is_checkpoint_due:
                 raise TransientStorageError(move.path, "there is no disk space for the log start offset checkpoint")
@@ -317,6 +320,7 @@ class DirectoryMoves:
         """Replaces the old log with the future log as soon as the old log's rename is durable."""
         directories, current, name = self._directories, replica.log, replica.topic_partition
         future.update_config(current.config)
+        future.tiered_end_offset = current.tiered_end_offset
         sync = directories.rename_for_future(name)
 
         def synced(failure: Exception | None) -> None:
@@ -403,7 +407,7 @@ def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies
         # Copy the records appended during the sync, to keep the final pause short.
         total += _copy(current, future, leader_epoch, now_ms, COPY_BYTES)
     except ApiError as error:
-        if error.code != ErrorCode.OFFSET_OUT_OF_RANGE:
+        if error.code != ErrorCode.OFFSET_OUT_OF_RANGE and not isinstance(error, RemoteOffsetError):
             raise
         return _CopyStatus.MORE, total  # The start of the log was deleted meanwhile.
     return _CopyStatus.CAUGHT_UP, total
@@ -427,7 +431,7 @@ def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_
 
 def _has_diverged(current: Log, future: Log) -> bool:
     is_new = future.is_empty and future.log_end_offset == 0
-    if not is_new and future.log_end_offset < current.log_start_offset:
+    if not is_new and future.log_end_offset < current.local_start_offset:
         return True
     if future.log_end_offset > current.log_end_offset:
         return True
@@ -440,11 +444,14 @@ def _has_diverged(current: Log, future: Log) -> bool:
 
 def _copy(current: Log, future: Log, leader_epoch: int, now_ms: int, max_bytes: int) -> int:
     """Copies whole batches. Returns how many bytes there were."""
+    if future.log_end_offset == 0 and current.is_remote(current.log_start_offset):
+        future.restart_after_remote(current.remote_prefix(), now_ms)
     end_offset = current.log_end_offset
     start_offset = max(future.log_end_offset, current.log_start_offset)
     found = current.read(start_offset, min(max_bytes, future.config.segment_bytes), max_offset=end_offset)
     data = found.read()
-    if start_offset > future.log_end_offset or not future.size_bytes:
+    has_remote_part = future.log_start_offset < future.segments[0].base_offset
+    if start_offset > future.log_end_offset or not (future.size_bytes or has_remote_part):
         # The copy begins where the log does, or with the batch in the middle of which it does. The first records may be
         # compacted away.
         base_offset = min(found.first_offset if data else end_offset, current.log_start_offset)

@@ -371,7 +371,7 @@ def _read_remote(
     size = 0
     if found is not None and (min_one_batch or found.first_batch_size <= max_bytes):
         size = min(found.size, max(max_bytes, found.first_batch_size))
-        records: Any = found.first_bytes(size) or b""
+        records: Any = found.part(0, size) or b""
         data.records = records
         if params.is_read_committed:
             data.aborted_transactions = _as_response(found.aborted)
