@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.settings import Timings
 from protocol.errors import ErrorCode
 from protocol.ids import TopicIdPartition, TopicPartition
@@ -166,6 +168,25 @@ async def run(history: list[tuple[Any, ...]]) -> None:
     await world.bench.fail_over()
     assert world.bench.shard.hard_state() == before
     await world.finish()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _compare_with_general_path():
+    """Whenever the rebalancer takes its fast path, the general path must have nothing to do."""
+    is_up_to_date, differences = ConsumerRebalancer._is_up_to_date, []
+
+    def compared(rebalancer, group, member):
+        if not is_up_to_date(rebalancer, group, member):
+            return False
+        records = []
+        with patch.object(ConsumerRebalancer, "_is_up_to_date", lambda *_: False):
+            general = rebalancer.reconcile_member(group, MemberUpdate(member, member, member), [], 0, records)
+        differences.append((general != member, records))
+        return True
+
+    with patch.object(ConsumerRebalancer, "_is_up_to_date", compared):
+        yield
+    assert differences and not any(map(any, differences))
 
 
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
