@@ -109,6 +109,11 @@ DELETE_SHARE_GROUP_OFFSETS: Final = 92
 STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
+BARNABAS_BACKUP: Final = 32000
+"""The one private API (backup_api.py). Its key is far from Kafka's."""
+BACKUP_CLIENT_ID: Final = "__barnabas_backup"
+"""ApiVersions lists the private API only for this client id."""
+
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """ApiVersions advertises this as the minimum Produce version, although the real minimum is 3, as Kafka does. Otherwise
 librdkafka concludes that the broker lacks some compression codecs (KAFKA-18659)."""
@@ -139,8 +144,17 @@ class ApiSpec(NamedTuple):
         return self.flexible is not None and version >= self.flexible
 
 
-APIS: Final[dict[int, ApiSpec]] = {
-    api.key: api
+class _ApiTable(dict[int, ApiSpec]):
+    """Lists Kafka's APIs. A lookup by key also finds the private one."""
+
+    def __missing__(self, key: int) -> ApiSpec:
+        if key != BARNABAS_BACKUP:
+            raise KeyError(key)
+        return ApiSpec(BARNABAS_BACKUP, "BarnabasBackup", 0, 0, 0, _BROKER)
+
+
+APIS: Final[dict[int, ApiSpec]] = _ApiTable(
+    (api.key, api)
     for api in (
         ApiSpec(PRODUCE, "Produce", 3, 13, 9, _BROKER),
         ApiSpec(FETCH, "Fetch", 4, 18, 12, _BOTH),
@@ -234,12 +248,16 @@ APIS: Final[dict[int, ApiSpec]] = {
         ApiSpec(STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, "StreamsGroupTopologyDescriptionUpdate", 0, 0, 0, _BROKER),
         ApiSpec(UNREGISTER_CONTROLLER, "UnregisterController", 0, 0, 0, _BOTH),
     )
-}
-
-_REQUESTS: Final = LazyClasses({key: f"protocol.messages.{api.module}:{api.name}Request" for key, api in APIS.items()})
-_RESPONSES: Final = LazyClasses(
-    {key: f"protocol.messages.{api.module}:{api.name}Response" for key, api in APIS.items()}
 )
+
+
+def _classes(kind: str) -> LazyClasses:
+    places = {key: f"protocol.messages.{api.module}:{api.name}{kind}" for key, api in APIS.items()}
+    return LazyClasses({**places, BARNABAS_BACKUP: f"protocol.backup_api:BarnabasBackup{kind}"})
+
+
+_REQUESTS: Final = _classes("Request")
+_RESPONSES: Final = _classes("Response")
 
 
 def request_class(key: int) -> type[Message]:

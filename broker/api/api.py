@@ -323,6 +323,9 @@ TABLE: Final = (
     Api(apis.UNREGISTER_CONTROLLER, at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )
 
+BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_brokers(_ACT))
+"""The private API is not in the table: only a broker with a backup serves it, and clients are not told of it."""
+
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:
     """Returns the APIs of one kind of listener, by key and sorted."""

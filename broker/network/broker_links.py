@@ -14,7 +14,7 @@ from broker.metadata.registrations import Endpoint
 from broker.network.reachability import OnAttempt
 from client.credentials.outgoing import OPEN, Outgoing
 from config.node_config import NodeConfig
-from protocol.apis import PRODUCE
+from protocol.apis import BACKUP_CLIENT_ID, PRODUCE
 from protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
@@ -117,3 +117,10 @@ def for_tiered_storage(
 ) -> BrokerLinks:
     """Connections to the leaders of `__remote_log_metadata`, and of the tiered partitions that this broker follows."""
     return BrokerLinks(f"broker-{config.node_id}-tiered-storage", config, clock, random, on_attempt, security)
+
+
+def for_backup(
+    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
+) -> BrokerLinks:
+    """Connections between the backup's coordinator and the other brokers."""
+    return BrokerLinks(BACKUP_CLIENT_ID, config, clock, random, on_attempt, security)

@@ -388,7 +388,7 @@ class Node:
         self.broker.follow_configuration()
         self.dynamic_config.add_listener(self.security.reconfigure)
         self.dynamic_config.add_listener(self.listeners.reconfigure)
-        self.broker.stop_with(self._down)
+        self.broker.stop_with(self._down, lambda: self._fault is None)
 
     def _install_publishers(self) -> None:
         config, quorum = self._config, self.quorum

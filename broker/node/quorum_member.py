@@ -135,7 +135,7 @@ class QuorumMember:
         config, environment = self._config, self._environment
         clock, executor, files = environment.clock, environment.executor, environment.files
         directory = config.metadata_log_dir
-        metadata_log = await executor.run(
+        self.metadata_log = metadata_log = await executor.run(
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
         bootstrap = await executor.run(read_bootstrap, files, directory)

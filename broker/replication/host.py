@@ -24,6 +24,7 @@ class ReplicaHost(Protocol):
     slow_directories: SlowDirectories
     refused_batches: RejectedBatches
     invalid_throttle: LogThrottle
+    paused: dict[Replica, None] | None
 
     @property
     def fetchers(self) -> FetcherManager: ...

@@ -95,6 +95,20 @@ groups:
         annotations:
           summary: "{{ $labels.request }} requests fail by a mistake of the broker"
           description: "The log of the node has a traceback; please report it."
+      - alert: BackupTooOld
+        expr: min without (instance, pod) (barnabas_backup_age_seconds) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup is out of date"
+          description: "A restore would lose the last {{ $value | humanizeDuration }}; `barnabas doctor` names the reason."
+      - alert: BackupRefused
+        expr: max without (instance, pod) (barnabas_backup_state{state=~"fenced|unsupported"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster makes no backup"
+          description: "The backup is {{ $labels.state }}, and will not recover by itself; `barnabas doctor` names the reason."
       - alert: MetricsDropped
         expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
         for: 5m

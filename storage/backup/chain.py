@@ -49,7 +49,10 @@ class Chain:
     def append(self, point: Point) -> None:
         """Writes the point. Raises ObjectExistsError if another point has its number. After any other error the write
         may still take effect, and the call can be repeated."""
-        key, data = point_key(point.header.number), encode_point(point)
+        self.append_encoded(point.header.number, encode_point(point))
+
+    def append_encoded(self, number: int, data: bytes) -> None:
+        key = point_key(number)
         try:
             self._store.create(key, data)
         except ObjectExistsError:

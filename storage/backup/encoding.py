@@ -4,8 +4,8 @@ Every object of a backup begins with the same 8 bytes, and ends with a checksum:
 
     "BRNBK"  kind: 1 byte  format version: uint16  body  CRC-32C: uint32
 
-Integers are big-endian. The body of a point (kind P) or of a metadata object (M) is MessagePack, compressed with zlib,
-and the checksum covers all bytes before it. For data objects (D) see data_objects.py.
+Integers are big-endian. The body of a point (kind P), a metadata object (M) or the backup's id (I) is MessagePack,
+compressed with zlib, and the checksum covers all bytes before it. For data objects (D) see data_objects.py.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from protocol.ids import Uuid
 from protocol.records.crc import crc32c
 from protocol.wire import Buffer
-from storage.backup.points import Point, number_of
+from storage.backup.points import BACKUP_ID, Point, number_of
 
 T = TypeVar("T")
 
@@ -30,6 +31,7 @@ CHECKSUM: Final = struct.Struct(">I")
 BODY_BYTES_MAX: Final = 1 << 30
 _POINT: Final = b"P"
 _METADATA: Final = b"M"
+_BACKUP_ID: Final = b"I"
 
 
 class BackupFormatError(Exception):
@@ -38,6 +40,10 @@ class BackupFormatError(Exception):
 
 class _Metadata(msgspec.Struct, frozen=True):
     records: list[bytes]
+
+
+class _BackupId(msgspec.Struct, frozen=True):
+    id: Uuid
 
 
 def encode_point(point: Point) -> bytes:
@@ -58,6 +64,14 @@ def encode_metadata(records: Iterable[bytes]) -> bytes:
 
 def decode_metadata(key: str, data: Buffer) -> list[bytes]:
     return _decode(_METADATA, key, data, _Metadata).records
+
+
+def encode_backup_id(backup_id: Uuid) -> bytes:
+    return _encode(_BACKUP_ID, _BackupId(backup_id))
+
+
+def decode_backup_id(data: Buffer) -> Uuid:
+    return _decode(_BACKUP_ID, BACKUP_ID, data, _BackupId).id
 
 
 def encode_header(kind: bytes) -> bytes:

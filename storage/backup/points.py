@@ -15,6 +15,7 @@ from protocol.ids import Uuid
 POINTS: Final = "points/"
 DATA: Final = "data/"
 METADATA: Final = "metadata/"
+BACKUP_ID: Final = "backup-id"
 FIRST_NUMBER: Final = 1
 _DIGITS: Final = 12
 
@@ -92,8 +93,10 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     generation: str
     """The cluster id at first, and a new id after each restore."""
     generation_start: int
-    """The number of the first point of this generation. Expiry keeps that point, though not the objects it names."""
+    """The number of the first point of this generation. Expiry keeps that point of the latest generation."""
     metadata_key: str
+    metadata_digest: bytes = b""
+    """Lets the writer skip the upload of equivalent metadata. It means nothing to a reader."""
     metadata_offset: int = -1
     """With the next two: the last record that the writer's metadata had. A cluster whose metadata log has another
     record there is a copy, and must not continue the backup. A timestamp of -1, as a restore writes, fits any log."""

@@ -39,6 +39,7 @@ NO_FIGURES = "other systems tell less of processes and disks"
 def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasNode, Consumer]]:
     """A node with a topic of three partitions, and a member of a group that has read two thirds of it."""
     settings = {"log.flush.interval.messages": "5", CLASS: STANDARD, ALLOW_EVERYONE: "true", **PATIENT}
+    settings["barnabas.backup.url"] = tmp_path_factory.mktemp("backup").as_uri()
     with running_node(tmp_path_factory.mktemp("metrics"), settings) as node, client_of(node) as client:
         admin = AdminClient({"bootstrap.servers": node.bootstrap})
         admin.create_topics([NewTopic("orders", 3, 1)])["orders"].result(DEADLINE_S)

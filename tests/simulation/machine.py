@@ -6,6 +6,7 @@ import asyncio
 import posixpath
 import random
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Final
 
 from broker.environment.environment import Environment
@@ -18,6 +19,7 @@ from protocol.ids import Uuid
 from storage.checkpoints import META_PROPERTIES, decode_meta_properties
 from tests.simulation.loop import WALL_START_MS, Life, LifeClock, VirtualLoop
 from tests.simulation.network import Network
+from tests.simulation.object_store import SimulatedStore
 from tests.support.loop_executor import LoopExecutor, Slowness
 from tests.support.node_in_memory import Disk
 
@@ -57,7 +59,8 @@ class Machine:
     ) -> None:
         """`on_bug` is told of exceptions that no fault explains."""
         self.id = node_id
-        self._config = load_node_config(overrides=[f"{key}={value}" for key, value in properties.items()]).config
+        self.properties: dict[str, str] = {}
+        self.reconfigure(properties)
         self.host = f"10.0.0.{node_id}"
         self.disk = Disk(seed=rng.randrange(1 << 30))
         self.directories = properties["log.dirs"].split(",")
@@ -70,6 +73,7 @@ class Machine:
         """The node of this life serves."""
         self.slowness = Slowness(0.002)
         self.rate = 1.0
+        self.store: SimulatedStore | None = None
         self.lives = 0
         self._loop = loop
         self._network = network
@@ -83,6 +87,11 @@ class Machine:
 
     def __repr__(self) -> str:
         return f"node {self.id}"
+
+    def reconfigure(self, changes: Mapping[str, str]) -> None:
+        """The changes apply from the next start on."""
+        self.properties.update(changes)
+        self._config = load_node_config(overrides=[f"{key}={value}" for key, value in self.properties.items()]).config
 
     @property
     def is_alive(self) -> bool:
@@ -143,7 +152,10 @@ class Machine:
         clock = LifeClock(self._loop, life)
         self.disk.now_ms = clock.wall_ms()
         executor = LoopExecutor(self._rng, self.slowness)
-        node = Node(self._config, Environment(clock, self._random, self.disk, executor))
+        environment = Environment(clock, self._random, self.disk, executor)
+        if self.store is not None:
+            environment = environment._replace(new_store_client=partial(self.store.new_client, host=self.host))
+        node = Node(self._config, environment)
         self._stopping = stopping = asyncio.Event()
         self.node = node
         try:

@@ -12,6 +12,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from broker.api.api import BACKUP_API
 from broker.api.handlers.context import AnyContext, NodeServices
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
@@ -35,8 +36,10 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
         if meant != found:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     finalized = node.metadata.finalized_features()
+    is_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
+    served = (*node.apis, BACKUP_API.advertised) if is_backup else node.apis
     return ApiVersionsResponse(
-        api_keys=list(_api_keys(node.apis, getattr(node, "telemetry", None) is not None)),
+        api_keys=list(_api_keys(served, getattr(node, "telemetry", None) is not None)),
         supported_features=[
             ApiVersionsResponse.SupportedFeatureKey(name=name, min_version=levels.min, max_version=levels.max)
             for name, levels in supported_features().items()

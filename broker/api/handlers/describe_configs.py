@@ -15,6 +15,7 @@ from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.security.required_acls import owner_of_config
+from config.definition import Type
 from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
@@ -56,6 +57,8 @@ def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyCon
         else:
             entries = _entries(resource, context)
             result.configs = [_config(entry, request) for entry in entries]
+            if resource.resource_type == ResourceType.BROKER and resource.resource_name:
+                result.configs += _status(resource, context)
     except ApiError as error:
         result.error_code = error.code
         result.error_message = error.message or error.code.message
@@ -101,6 +104,17 @@ def _config(entry: ConfigEntry, request: DescribeConfigsRequest) -> Config:
         config_type=entry.key.type,
         documentation=(entry.key.documentation or None) if request.include_documentation else None,
     )
+
+
+def _status(resource: Resource, context: AnyContext) -> list[Config]:
+    """Returns the state of the backup as read-only entries, which any Kafka client can read."""
+    backup = context.node.backup
+    entries = backup.status.as_entries() if backup is not None and backup.is_started else {}
+    return [
+        Config(name=name, value=value, read_only=True, config_source=ConfigSource.DEFAULT, config_type=Type.STRING)
+        for name, value in entries.items()
+        if not resource.configuration_keys or name in resource.configuration_keys
+    ]
 
 
 def _synonyms(entry: ConfigEntry) -> list[Synonym]:

@@ -21,6 +21,7 @@ from broker.environment.environment import Environment, Executor, disk_bytes, th
 from broker.security.quotas.client_quotas import Quota
 from broker.web.http import HttpServer
 from broker.web.metrics.aliases import USUAL, metric_aliases
+from broker.web.metrics.backup_samples import backup_samples
 from broker.web.metrics.coordinator_samples import group_samples, transaction_samples
 from broker.web.metrics.end_offsets import EndOffsets
 from broker.web.metrics.page import Samples, Slices, add_histogram, labels_text, text_of
@@ -110,6 +111,8 @@ class NodeSamples:
         await slices.pause()
         if node.is_broker:
             self._broker_samples(samples)
+            if node.broker.backup is not None and node.broker.backup.is_started:
+                backup_samples(node.broker.backup, samples)
             await slices.pause()
         quorum_samples(node, samples, earlier, self._clock.wall_ms())
         await slices.pause()

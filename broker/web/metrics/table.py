@@ -445,6 +445,16 @@ barnabas_transactions_completed_total | counter | outcome | Barnabas
 barnabas_transactions_timed_out_total | counter | | Barnabas
     Transactions aborted because they took too long.
 
+# Backup
+barnabas_backup_age_seconds | gauge | | Barnabas
+    Seconds since the backup last had all committed records; it stays low in an idle cluster. Only with barnabas.backup.url.
+barnabas_backup_state | gauge | state | Barnabas
+    1 for the state of the backup: starting, ok, incomplete, failing, fenced or unsupported.
+barnabas_backup_point | gauge | | Barnabas
+    The number of the latest backup point; 0 if there is none.
+barnabas_backup_uploaded_bytes_total | counter | | Barnabas
+    Bytes of records that this broker has uploaded to the backup.
+
 # Process
 process_cpu_seconds_total | counter | | customary
     CPU time used, user and system.

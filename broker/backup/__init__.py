@@ -1,0 +1,12 @@
+"""Continuous backup of the cluster to an object store. Only a node with `barnabas.backup.url` imports it.
+
+    service.py        the part of a broker: starts the others, answers other brokers, and has the status
+    coordinator.py    on the active broker with the lowest id: makes a backup point every interval
+    participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
+    planning.py       decides which offsets to upload; consolidation.py adds small and scattered ranges
+    writer.py         appends points, once ownership.py has found that the backup is this cluster's; expires old ones
+    final_point.py    the point that a broker writes when it stops
+    jobs.py           the work of the I/O process
+
+`storage/backup/` has the format.
+"""

@@ -1,0 +1,39 @@
+"""The backup's settings, and the parts of the broker that it uses."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from broker.backup.ownership import BatchAt
+from broker.backup.store import BackupStore
+from broker.environment.environment import Environment
+from broker.metadata.image import MetadataImage
+from broker.metadata.registrations import Endpoint
+from broker.network.peer import Peer
+from broker.replication.replica_manager import ReplicaManager
+from config.node_config import NodeConfig
+from protocol.ids import Uuid
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupContext:
+    config: NodeConfig
+    cluster_id: str
+    incarnation: Uuid
+    environment: Environment
+    store: BackupStore
+    replicas: ReplicaManager
+    image: Callable[[], MetadataImage]
+    refresh_metadata: Callable[[], Awaitable[bool]]
+    """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""
+    metadata_batch_at: BatchAt
+    connect: Callable[[Endpoint], Peer]
+
+    @property
+    def interval_s(self) -> float:
+        return self.config.barnabas_backup_interval_ms / 1000
+
+    @property
+    def window_s(self) -> float:
+        return self.config.barnabas_backup_window_ms / 1000

@@ -1,0 +1,229 @@
+"""Makes a backup point every interval in which something has changed. It runs on the active broker with the lowest id.
+
+1. Poll: if no broker reports a change, and the metadata has none, the store gets no request.
+2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
+3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
+4. Each broker uploads what the backup lacks up to its positions.
+5. The point is written.
+
+A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If it
+lasts, points are written anyway and marked as incomplete.
+
+Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create a point.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.backup.brokers import Brokers, gather
+from broker.backup.consolidation import choose_spans
+from broker.backup.context import BackupContext
+from broker.backup.draft import is_final
+from broker.backup.messages import Call, Pause, Poll, Position, Reply, Resume, Span, Task, Upload, Uploaded
+from broker.backup.participant import PAUSE_MS_MAX
+from broker.backup.status import BackupError, RetryError
+from broker.backup.writer import PointWriter
+from broker.environment.time_slicing import compute_in_slices, group_by, in_slices
+from broker.metadata.image import MetadataImage
+from protocol.ids import Uuid
+from storage.backup.points import PartitionBackup, PartitionKey
+
+PAUSE_MS: Final = 50
+"""The limit of a pause. It doubles while it is too short for the cluster."""
+STALE_INTERVALS: Final = 2
+"""How long partitions must be stale before an incomplete point is written."""
+
+
+class Cut(NamedTuple):
+    id: Uuid
+    time_ms: int
+    replies: dict[int, Reply]
+
+
+class _Positions(NamedTuple):
+    valid: dict[PartitionKey, Position]
+    leaders: dict[PartitionKey, int]
+    others: list[PartitionKey]
+    stale: list[PartitionKey]
+    """The others, without those that are known to have no further records."""
+
+
+class Coordinator:
+    def __init__(self, context: BackupContext, brokers: Brokers, writer: PointWriter) -> None:
+        self._context = context
+        self._clock = context.environment.clock
+        self._brokers = brokers
+        self._writer = writer
+        self.current_ms = -1
+        self._digests: dict[int, bytes] = {}
+        """The brokers' digests at the last cut that the backup has."""
+        self._members: list[Uuid] = []
+        self._pause_ms = PAUSE_MS
+        self._stale_since_s: float | None = None
+        self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
+        self._has_written = False
+        self._needs_full = False
+        self._consolidate_before: int | None = None
+
+    async def back_up(self) -> None:
+        """Brings the backup up to date. Raises BackupError or StoreError."""
+        writer, image, time_ms = self._writer, self._context.image(), self._clock.wall_ms()
+        members = [broker for broker in image.cluster.brokers.values() if not broker.fenced]
+        broker_ids = sorted(broker.id for broker in members)
+        polled = await self._call_all(broker_ids, Poll(str(self._context.store.location)))
+        incarnations = [broker.incarnation_id for broker in members]
+        if incarnations != self._members:
+            # A broker that has stopped may have written a point.
+            self._members, self._digests = incarnations, {}
+            writer.doubt()
+        is_expiry_due = self._clock.monotonic() >= self._expiry_s
+        if not is_expiry_due and _digests(polled) == self._digests and await writer.has_metadata(image):
+            self._note_current(time_ms)
+            return
+        self._digests = {}
+        if not writer.is_in_sync or writer.is_full_due or is_expiry_due or self._stale_since_s is not None:
+            await writer.sync()
+        if is_expiry_due:
+            self._needs_full = await writer.plan_expiry()
+            self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
+        cut = await self._take_cut(broker_ids)
+        await self._make_point(cut)
+        self._digests = _digests(cut.replies)
+        self._note_current(cut.time_ms)
+
+    def _note_current(self, time_ms: int) -> None:
+        if self._writer.latest is not None and self._writer.latest.header.is_complete:
+            self.current_ms = time_ms
+
+    async def _call_all(self, broker_ids: list[int], call: Call) -> dict[int, Reply]:
+        return await gather({broker_id: self._brokers.call(broker_id, call) for broker_id in broker_ids})
+
+    async def _take_cut(self, broker_ids: list[int]) -> Cut:
+        cut_id, time_ms = self._context.environment.random.uuid(), self._clock.wall_ms()
+        limit_ms = self._pause_ms if len(broker_ids) > 1 else 0
+        await self._call_all(broker_ids, Pause(cut_id, limit_ms))
+        replies = await self._call_all(broker_ids, Resume(cut_id))
+        if limit_ms and not all(reply.was_paused for reply in replies.values()):
+            self._pause_ms = min(2 * limit_ms, PAUSE_MS_MAX)
+            raise RetryError(f"the brokers did not all respond within {limit_ms} ms")
+        self._pause_ms = max(self._pause_ms * 3 // 4, PAUSE_MS)
+        return Cut(cut_id, time_ms, replies)
+
+    async def _make_point(self, cut: Cut) -> None:
+        writer = self._writer
+        if not await self._context.refresh_metadata():
+            raise BackupError("the metadata quorum does not respond")
+        image = self._context.image()
+        positions = await compute_in_slices(self._check_positions(cut, image), self._clock)
+        self._wait_for_leaders(positions.stale, image)
+        await self._upload(cut, positions)
+        known = {} if writer.latest is None else writer.latest.partitions
+        partitions = {key: writer.draft.partitions[key] for key in positions.valid}
+        partitions.update((key, known[key]) for key in positions.others if key in known)
+        if self._needs_full or await self._differs(partitions, positions.stale, image):
+            await writer.write(partitions, image, cut.time_ms, positions.stale, is_full=self._needs_full)
+            self._needs_full = False
+            if not self._has_written:
+                # A coordinator may never last for a whole period.
+                self._has_written, self._expiry_s = True, self._first_expiry_s()
+
+    def _first_expiry_s(self) -> float:
+        overdue_ms = (self._context.window_s + self._writer.expiry_period_s) * 1000
+        is_overdue = self._clock.wall_ms() - self._writer.oldest_ms > overdue_ms
+        return self._clock.monotonic() if is_overdue else self._expiry_s
+
+    def _check_positions(self, cut: Cut, image: MetadataImage) -> Generator[None, None, _Positions]:
+        reported = {broker: {each.key: each for each in reply.positions} for broker, reply in cut.replies.items()}
+        known = {} if self._writer.latest is None else self._writer.latest.partitions
+        found = _Positions({}, {}, [], [])
+        for topic, index, registration in image.topics.partitions():
+            key, leader = (topic.id, index), registration.leader
+            position = reported[leader].get(key) if leader in reported else None
+            if position is not None and position.leader_epoch == registration.leader_epoch:
+                found.valid[key], found.leaders[key] = position, leader
+            else:
+                found.others.append(key)
+                # The first leader of a new partition had not created its log yet.
+                is_new = leader in reported and registration.leader_epoch == 0 and key not in known
+                if not (is_new or is_final(known.get(key), registration)):
+                    found.stale.append(key)
+            yield
+        return found
+
+    def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
+        """Raises RetryError unless there are no stale partitions, or there have been some for a while."""
+        now_s, latest = self._clock.monotonic(), self._writer.latest
+        if not stale or (latest is not None and self._has_written and latest.header.stale):
+            self._stale_since_s = None
+            return
+        if self._stale_since_s is None:
+            self._stale_since_s = now_s
+        if now_s - self._stale_since_s < STALE_INTERVALS * self._context.interval_s:
+            raise RetryError(describe_stale(stale, image))
+
+    async def _upload(self, cut: Cut, positions: _Positions) -> None:
+        draft = self._writer.draft
+        optional, is_consolidated = await self._consolidation(positions.valid)
+        await in_slices(draft.plan(positions.valid, optional), self._clock)
+        tasks = group_by(draft.tasks(), lambda task: positions.leaders[task.key])
+        results = await gather({broker: self._upload_on(broker, cut, some) for broker, some in tasks.items()})
+        for uploaded in results.values():
+            await in_slices(draft.apply(uploaded), self._clock)
+        for broker_id, uploaded in results.items():
+            if uploaded.error:
+                raise BackupError(f"broker {broker_id}: {uploaded.error}")
+        if draft.unfinished:
+            problem = next((each.problem for each in results.values() if each.problem), None)
+            raise RetryError(problem or f"{len(draft.unfinished)} partitions are still being uploaded")
+        if is_consolidated:
+            self._consolidate_before = None
+
+    async def _consolidation(
+        self, positions: Mapping[PartitionKey, Position]
+    ) -> tuple[dict[PartitionKey, list[Span]], bool]:
+        writer = self._writer
+        if writer.is_full_due or self._needs_full:
+            self._consolidate_before = writer.next_number
+        if self._consolidate_before is None:
+            return {}, True
+        steps = choose_spans(writer.draft.partitions, writer.draft.object_sizes, positions, self._consolidate_before)
+        return await compute_in_slices(steps, self._clock)
+
+    async def _upload_on(self, broker_id: int, cut: Cut, tasks: list[Task]) -> Uploaded:
+        call = Upload(cut.id, self._writer.next_number, self._writer.backup_id, tasks)
+        try:
+            while (uploaded := (await self._brokers.call(broker_id, call)).uploaded) is None:
+                call = replace(call, tasks=[])
+        except BackupError as error:
+            return Uploaded(error=str(error).removeprefix(f"broker {broker_id}: "))
+        return uploaded
+
+    async def _differs(
+        self, partitions: Mapping[PartitionKey, PartitionBackup], stale: list[PartitionKey], image: MetadataImage
+    ) -> bool:
+        """New leader epochs alone make no point. So a copy of an idle cluster does not take the backup over just by
+        starting."""
+        latest = self._writer.latest
+        if latest is None or latest.header.is_clean_stop or set(latest.header.stale) != set(stale):
+            return True
+        for key, new in partitions.items():
+            old = latest.partitions.get(key)
+            if old is None or (old != new and replace(old, leader_epoch=new.leader_epoch) != new):
+                return True
+        return not await self._writer.has_metadata(image)
+
+
+def _digests(replies: Mapping[int, Reply]) -> dict[int, bytes]:
+    return {broker_id: reply.digest for broker_id, reply in replies.items()}
+
+
+def describe_stale(stale: Sequence[PartitionKey], image: MetadataImage) -> str:
+    topic_id, index = stale[0]
+    topic = image.topics.by_id.get(topic_id)
+    name = "a deleted partition" if topic is None else f"{topic.name}-{index}"
+    others = f" and {len(stale) - 1} more" if len(stale) > 1 else ""
+    return f"no leader has reported the committed records of {name}{others}"

@@ -1,0 +1,53 @@
+"""The next backup point while it is being made. It keeps the uploads of attempts that did not lead to a point."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from broker.backup.messages import Position, Span, Task, Uploaded
+from broker.backup.planning import Plan, apply, plan
+from broker.metadata.partitions import PartitionRegistration
+from storage.backup.points import PartitionBackup, PartitionKey
+from storage.backup.state import BackupState
+
+
+class Draft:
+    """Its long methods yield wherever they can be interrupted."""
+
+    def __init__(self, latest: BackupState | None) -> None:
+        self.partitions: dict[PartitionKey, PartitionBackup] = {} if latest is None else dict(latest.partitions)
+        self.object_sizes: dict[str, int] = {} if latest is None else dict(latest.object_sizes)
+        self.unfinished: dict[PartitionKey, tuple[Position, Plan]] = {}
+        """The partitions that are not at the cut yet."""
+
+    def plan(
+        self, positions: Mapping[PartitionKey, Position], optional: Mapping[PartitionKey, Sequence[Span]]
+    ) -> Iterator[None]:
+        self.unfinished = {}
+        for key, position in positions.items():
+            planned = plan(self.partitions.get(key), position, optional.get(key, ()))
+            if planned.task is None:
+                self.partitions[key] = planned.target
+            else:
+                self.unfinished[key] = position, planned
+            yield
+
+    def tasks(self) -> list[Task]:
+        return [planned.task for _, planned in self.unfinished.values() if planned.task is not None]
+
+    def apply(self, uploaded: Uploaded) -> Iterator[None]:
+        self.object_sizes.update(uploaded.object_sizes)
+        for result in uploaded.tasks:
+            key = result.key
+            self.partitions[key], is_at_cut = apply(self.partitions.get(key), *self.unfinished[key], result)
+            if is_at_cut:
+                del self.unfinished[key]
+            yield
+
+
+def is_final(backup: PartitionBackup | None, registration: PartitionRegistration) -> bool:
+    """Whether the partition's last leader has put all its records into the backup."""
+    if backup is None or not backup.is_final:
+        return False
+    # Losing its leader costs a partition one epoch.
+    return registration.leader_epoch <= backup.leader_epoch + (registration.leader < 0)

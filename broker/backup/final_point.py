@@ -1,0 +1,91 @@
+"""The point that a broker writes after it has stopped serving, so that a clean stop loses nothing.
+
+A cluster that stops as a whole loses its quorum and its coordinator on the way, so each broker acts alone. It uploads
+to their end the logs that no other broker has taken over, and marks them as final. Of its other logs it adds the
+committed records, because their new leader may stop before it learns of its election.
+
+Such a point is no cut: all partitions that are not final are stale. Once all are final, nothing is missing, and the
+point is a clean stop. A single node gets there with its one point.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.backup.context import BackupContext
+from broker.backup.draft import is_final
+from broker.backup.log_snapshot import LogSnapshot
+from broker.backup.status import BackupError, RetryError
+from broker.backup.uploader import Uploader
+from broker.backup.writer import PointWriter
+from broker.environment.time_slicing import in_slices
+from broker.metadata.image import MetadataImage
+from storage.backup.points import PartitionBackup, PartitionKey
+
+NO_LEADER_EPOCH: Final = -1
+
+
+async def write_final_point(context: BackupContext, writer: PointWriter, uploader: Uploader) -> None:
+    """Makes one attempt. Raises BackupError or StoreError."""
+    await writer.sync(refresh_metadata=False)
+    image, clock, draft = context.image(), context.environment.clock, writer.draft
+    known = {} if writer.latest is None else writer.latest.partitions
+    final, others = _snapshots(context, image, known)
+    snapshots = final | others
+    await in_slices(draft.plan({key: each.position for key, each in snapshots.items()}, {}), clock)
+    uploaded = await uploader.upload(writer.next_number, snapshots, draft.tasks())
+    await in_slices(draft.apply(uploaded), clock)
+    if uploaded.error:
+        raise BackupError(uploaded.error)
+    diverged = {each.key for each in uploaded.tasks if each.diverges_at >= 0} & others.keys()
+    for key in diverged:
+        # Only a leader may drop records from the backup.
+        draft.partitions[key] = known[key]
+    if draft.unfinished.keys() - diverged:
+        raise RetryError(uploaded.problem or f"{len(draft.unfinished)} partitions are still being uploaded")
+    partitions = dict(known)
+    partitions.update((key, replace(draft.partitions[key], is_final=True)) for key in final)
+    partitions.update((key, draft.partitions[key]) for key in others)
+    stale = [
+        (topic.id, index)
+        for topic, index, registration in image.topics.partitions()
+        if not is_final(partitions.get((topic.id, index)), registration)
+    ]
+    is_newest = writer.latest is None or image.offset >= writer.latest.header.metadata_offset
+    if is_newest:
+        partitions = {key: each for key, each in partitions.items() if image.topics.partition(*key) is not None}
+    elif writer.latest is not None and not await writer.has_metadata(image):
+        stale += [key for key in (*writer.latest.header.stale, *known) if image.topics.partition(*key) is None]
+    # A cluster without topics is stopped only when its last broker is.
+    is_clean_stop = not stale and (bool(partitions) or not _has_other_brokers(context, image))
+    if partitions != known or is_clean_stop:
+        await writer.write(partitions, image, clock.wall_ms(), list(dict.fromkeys(stale)), is_clean_stop=is_clean_stop)
+
+
+def _has_other_brokers(context: BackupContext, image: MetadataImage) -> bool:
+    return any(broker.is_active and broker.id != context.config.node_id for broker in image.cluster.brokers.values())
+
+
+def _snapshots(
+    context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup]
+) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
+    """Returns the logs that are final here, and the others that have committed records that the backup lacks."""
+    final, others, node_id = {}, {}, context.config.node_id
+    for replica in context.replicas:
+        key, log = (replica.topic_id, replica.topic_partition.partition), replica.log
+        registration, backup = image.topics.partition(*key), known.get(key)
+        if registration is None or (backup is not None and backup.leader_epoch > registration.leader_epoch):
+            continue
+        end_offset = 0 if backup is None else backup.end_offset
+        is_eligible = registration.leader < 0 and node_id in (*registration.isr, *registration.elr)
+        if is_final(backup, registration) and log.log_end_offset <= end_offset:
+            continue
+        if registration.leader == node_id or is_eligible:
+            final[key] = LogSnapshot.of(replica, registration.leader_epoch, log.log_end_offset)
+        elif node_id in registration.replicas and log.high_watermark > end_offset:
+            # No leader has this epoch, so the next one compares the backup with its log.
+            others[key] = LogSnapshot.of(replica, NO_LEADER_EPOCH, log.high_watermark)
+    return final, others

@@ -1,0 +1,43 @@
+"""Decides whether this cluster may continue a backup.
+
+The cluster id and the generation tell other clusters apart, and a cluster from the one that was restored from it. A
+copy of the data directories has both, so the latest point also names the last metadata record that its writer had. Each
+point follows a new record, and a copy that is older than the point has another record at that offset, or none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from broker.backup.status import FencedError
+from broker.metadata.image import MetadataImage
+from config.restore_keys import GENERATION
+from protocol.ids import Uuid
+from storage.backup.points import PointHeader
+
+_ADVICE: Final = "give this cluster another barnabas.backup.url, or restore it from this one"
+
+BatchAt = Callable[[int], Awaitable[tuple[int, int] | None]]
+"""Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
+
+
+def generation_of(image: MetadataImage, cluster_id: str) -> str:
+    return image.configs.of_cluster().get(GENERATION, cluster_id)
+
+
+async def check_ownership(
+    latest: PointHeader, cluster_id: str, incarnation: Uuid, image: MetadataImage, batch_at: BatchAt
+) -> None:
+    """Raises FencedError. `image` must be newer than the point."""
+    if latest.cluster_id != cluster_id:
+        raise FencedError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
+    if latest.generation != generation_of(image, cluster_id):
+        raise FencedError(f"another cluster was restored from it, and has taken it over: {_ADVICE}")
+    if incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
+        return
+    expected = latest.metadata_epoch, latest.metadata_timestamp_ms
+    if latest.metadata_offset > image.offset or await batch_at(latest.metadata_offset) not in (None, expected):
+        raise FencedError(
+            f"point {latest.number} was written by another copy of this cluster, or this one has lost data: {_ADVICE}"
+        )

@@ -1,0 +1,133 @@
+"""A broker's part in a backup point: it reports the high watermarks of the partitions that it leads, and uploads.
+
+All brokers pause their high watermarks before any of them resumes, so the reported offsets all held at one instant.
+Everything that acts on a record (a consumer, a transaction marker, a response to acks=all) waits for a high watermark.
+So nothing in the cut depends on a record outside it. Offsets taken one broker after another would tear transactions.
+
+Appends continue during the pause. It lasts one round trip, never waits for the store, and ends by itself if the
+coordinator is slow; the cut is then dropped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from broker.backup.jobs import ReadBackupId
+from broker.backup.log_snapshot import LogSnapshot
+from broker.backup.messages import Pause, Poll, Position, Reply, Resume, Upload, Uploaded
+from broker.backup.store import BackupStore
+from broker.backup.uploader import Uploader
+from broker.environment.environment import Environment
+from broker.environment.time_slicing import TimeSlicer, portions
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from protocol.ids import Uuid
+from storage.backup.points import PartitionKey
+from storage.remote.errors import StoreError
+
+PAUSE_MS_MAX: Final = 1000
+UPLOAD_WAIT_S: Final = 2.0
+
+
+class Participant:
+    def __init__(self, replicas: ReplicaManager, store: BackupStore, environment: Environment) -> None:
+        self._replicas = replicas
+        self._store = store
+        self._clock = environment.clock
+        self.uploader = Uploader(store, environment)
+        self._cut: Uuid | None = None
+        self._snapshots: list[LogSnapshot] = []
+        self._pause_timer: asyncio.TimerHandle | None = None
+        self._upload: asyncio.Task[Uploaded] | None = None
+        self._backup_id: Uuid | None = None
+
+    async def handle(self, call: Poll | Pause | Resume | Upload) -> Reply:
+        match call:
+            case Poll():
+                return await self._poll(call)
+            case Pause():
+                return self._pause(call)
+            case _ if call.cut != self._cut:
+                return Reply(error="another coordinator has begun a backup point")
+            case Resume():
+                was_paused = self._resume()
+                positions = [each.position for each in self._snapshots]
+                return Reply(was_paused=was_paused, positions=positions, digest=_digest(positions))
+            case Upload():
+                return await self._wait_for_upload(call)
+
+    async def _poll(self, call: Poll) -> Reply:
+        if call.url != str(self._store.location):
+            return Reply(error=f"its barnabas.backup.url is {self._store.location}, not {call.url}")
+        positions: list[Position] = []
+        slicer = TimeSlicer(self._clock)
+        for some in portions(list(self._replicas), 256):
+            positions += [each.position for each in _snapshots(some)]
+            await slicer.pause()
+        return Reply(digest=_digest(positions))
+
+    def _pause(self, call: Pause) -> Reply:
+        self.drop_cut()
+        self._cut, self._snapshots = call.cut, _snapshots(self._replicas)
+        if call.limit_ms > 0:
+            self._replicas.pause_high_watermarks()
+            limit_s = min(call.limit_ms, PAUSE_MS_MAX) / 1000
+            self._pause_timer = asyncio.get_running_loop().call_later(limit_s, self._resume)
+        return Reply()
+
+    def _resume(self) -> bool:
+        """Returns whether the high watermarks were still paused."""
+        timer, self._pause_timer = self._pause_timer, None
+        if timer is None:
+            return False
+        timer.cancel()
+        self._replicas.resume_high_watermarks()
+        return True
+
+    async def _wait_for_upload(self, call: Upload) -> Reply:
+        if self._upload is None:
+            snapshots = {each.position.key: each for each in self._snapshots}
+            if any(task.key not in snapshots for task in call.tasks):
+                return Reply(error="it is asked to upload a partition that is not in its cut")
+            self._snapshots = []
+            self._upload = asyncio.create_task(self._check_and_upload(call, snapshots))
+        upload = self._upload
+        await asyncio.wait((upload,), timeout=UPLOAD_WAIT_S)
+        if upload.cancelled():
+            return Reply(error="its upload was cancelled")
+        return Reply(uploaded=upload.result() if upload.done() else None)
+
+    async def _check_and_upload(self, call: Upload, snapshots: dict[PartitionKey, LogSnapshot]) -> Uploaded:
+        if self._backup_id != call.backup_id:
+            try:
+                self._backup_id = await self._store.run(ReadBackupId())
+            except StoreError as error:
+                return Uploaded(error=str(error))
+            if self._backup_id != call.backup_id:
+                return Uploaded(error=f"{self._store.location} is different storage there; all brokers must share it")
+        return await self.uploader.upload(call.number, snapshots, call.tasks)
+
+    def drop_cut(self) -> None:
+        self._resume()
+        if self._upload is not None:
+            self._upload.cancel()
+        self._cut, self._snapshots, self._upload = None, [], None
+
+
+def _snapshots(replicas: Iterable[Replica]) -> list[LogSnapshot]:
+    """A new leader is left out until its high watermark has reached its epoch: before that, the previous leader may
+    have committed more."""
+    return [
+        LogSnapshot.of(replica, state.leader_epoch, replica.log.high_watermark)
+        for replica in replicas
+        if (state := replica.state).is_leader and replica.log.high_watermark >= (state.leader_epoch_start_offset or 0)
+    ]
+
+
+def _digest(positions: list[Position]) -> bytes:
+    return hashlib.blake2b(msgspec.msgpack.encode(positions), digest_size=16).digest()

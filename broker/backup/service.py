@@ -1,0 +1,197 @@
+"""The backup on one broker: coordinates if it is this broker's turn, answers the coordinator, and keeps the status."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from broker.backup.brokers import Brokers
+from broker.backup.context import BackupContext
+from broker.backup.coordinator import Coordinator, describe_stale
+from broker.backup.final_point import write_final_point
+from broker.backup.messages import Call, GetStatus, Reply
+from broker.backup.participant import Participant
+from broker.backup.status import BackupError, BackupStatus, FencedError, RetryError, State, UnsupportedError
+from broker.backup.writer import PointWriter
+from raft.log_throttle import LogThrottle
+from storage.remote.errors import StoreError
+
+RETRY_S: Final = 0.1
+"""The delay after the first failed attempt. It doubles up to the interval."""
+QUIET_INTERVALS: Final = 3
+"""How long attempts may fail for ordinary reasons before the status says so."""
+WARNING_INTERVAL_S: Final = 60.0
+CLOCK_SKEW_MS: Final = 60_000
+
+logger = logging.getLogger(__name__)
+
+
+class BackupService:
+    def __init__(self, context: BackupContext) -> None:
+        self._context = context
+        self._clock = context.environment.clock
+        self._participant = Participant(context.replicas, context.store, context.environment)
+        self._brokers = Brokers(context, self._handle)
+        self._writer = PointWriter(context)
+        self._coordinator: Coordinator | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._warnings = LogThrottle(WARNING_INTERVAL_S)
+        self._started_ms = self._clock.wall_ms()
+        self._succeeded_s = self._clock.monotonic()
+        self._is_fenced = False
+        self.status = BackupStatus()
+
+    @property
+    def is_started(self) -> bool:
+        """A read-only copy never starts its backup, and reports none."""
+        return self._task is not None
+
+    @property
+    def age_s(self) -> float:
+        """The age of the newest state that the backup is known to have; until one is known, that of this process."""
+        current_ms = self.status.current_ms
+        return max(self._clock.wall_ms() - (self._started_ms if current_ms < 0 else current_ms), 0) / 1000
+
+    @property
+    def uploaded_bytes(self) -> int:
+        return self._participant.uploader.uploaded_bytes
+
+    def may_change_tiered_storage(self) -> bool:
+        """A fenced cluster shares its remote segments with the cluster that owns the backup."""
+        status = self.status
+        return status.state is not State.FENCED and (status.is_owner or status.state is not State.STARTING)
+
+    def is_expired(self, time_ms: int) -> bool:
+        """Whether all points that can be restored are later than this time."""
+        return self.status.oldest_ms > time_ms + min(CLOCK_SKEW_MS, self._context.config.barnabas_backup_window_ms)
+
+    async def handle(self, request: bytes) -> bytes:
+        """Answers another broker."""
+        try:
+            call: Call = msgspec.msgpack.decode(request, type=Call)
+        except msgspec.DecodeError as error:
+            return msgspec.msgpack.encode(Reply(error=f"it cannot read the request: {error}"))
+        return msgspec.msgpack.encode(await self._handle(call))
+
+    async def _handle(self, call: Call) -> Reply:
+        if isinstance(call, GetStatus):
+            return Reply(status=self.status)
+        return await self._participant.handle(call)
+
+    def start(self) -> None:
+        self._task = asyncio.create_task(self._run())
+
+    async def _run(self) -> None:
+        retry_s, interval_s = RETRY_S, self._context.interval_s
+        while True:
+            begun_s, uploaded_bytes = self._clock.monotonic(), self.uploaded_bytes
+            try:
+                await self._step()
+            except Exception as error:
+                self._failed(error)
+                is_progress = isinstance(error, RetryError) and self.uploaded_bytes > uploaded_bytes
+                await asyncio.sleep(interval_s if isinstance(error, UnsupportedError) else min(retry_s, interval_s))
+                retry_s = RETRY_S if is_progress else min(2 * retry_s, interval_s)
+            else:
+                retry_s, self._succeeded_s = RETRY_S, self._clock.monotonic()
+                is_starting = self.status.state is State.STARTING
+                await asyncio.sleep(begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._succeeded_s)
+
+    async def _step(self) -> None:
+        brokers = self._context.image().cluster.brokers.values()
+        coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
+        if coordinator_id is None:
+            raise RetryError("no broker is active")
+        if self._is_fenced:
+            return
+        if coordinator_id == self._context.config.node_id:
+            await self._coordinate()
+            return
+        if self._coordinator is not None:
+            self._writer.close()
+            self._coordinator, self._writer = None, PointWriter(self._context)
+        status = (await self._brokers.call(coordinator_id, GetStatus())).status
+        assert status is not None
+        self.status = replace(status, current_ms=max(status.current_ms, self.status.current_ms))
+
+    async def _coordinate(self) -> None:
+        if self._coordinator is None:
+            self._coordinator = Coordinator(self._context, self._brokers, self._writer)
+        await self._coordinator.back_up()
+        latest = self._writer.latest
+        if latest is not None and latest.header.stale:
+            self._report(State.INCOMPLETE, describe_stale(latest.header.stale, self._context.image()))
+        else:
+            self._report(State.OK, "")
+
+    def _failed(self, error: Exception) -> None:
+        if isinstance(error, FencedError):
+            self._is_fenced = True
+        if isinstance(error, RetryError):
+            if self.status.point == 0 and self._writer.is_owner:
+                self._report(State.STARTING, f"there is no backup yet: {error}")
+            elif self._clock.monotonic() - self._succeeded_s > QUIET_INTERVALS * self._context.interval_s:
+                self._report(State.FAILING, str(error))
+        elif isinstance(error, BackupError | StoreError):
+            self._report(error.state if isinstance(error, BackupError) else State.FAILING, str(error))
+        else:
+            logger.error("The backup failed unexpectedly", exc_info=error)
+            # The draft may be half updated.
+            self._writer.close()
+            self._coordinator, self._writer = None, PointWriter(self._context)
+            self._report(State.FAILING, f"an internal error: {error!r}")
+
+    def _report(self, state: State, reason: str) -> None:
+        before, writer, location = self.status, self._writer, self._context.store.location
+        self.status = replace(before, state=state, reason=reason)
+        if self._coordinator is not None:
+            current_ms = max(before.current_ms, self._coordinator.current_ms)
+            self.status = replace(self.status, current_ms=current_ms, is_owner=writer.is_owner and not self._is_fenced)
+        if writer.latest is not None:
+            header = writer.latest.header
+            self.status = replace(self.status, point=header.number, point_ms=header.time_ms, oldest_ms=writer.oldest_ms)
+        if state is State.OK:
+            if before.state is not State.OK:
+                logger.info("The backup in %s is up to date, at point %d", location, self.status.point)
+        elif state is not State.STARTING and self._warnings.is_due(state, self._clock.monotonic()):
+            level = logging.ERROR if state is State.FENCED else logging.WARNING
+            logger.log(level, "The backup in %s is %s: %s", location, state, reason)
+
+    async def stop(self, *, is_clean: bool) -> None:
+        """The broker must have stopped serving. After a clean stop it writes a final point."""
+        if self._task is None:
+            return
+        self._task.cancel()
+        await asyncio.wait((self._task,))
+        self._participant.drop_cut()
+        self._brokers.close()
+        try:
+            if is_clean and self.status.state not in (State.FENCED, State.UNSUPPORTED):
+                await self._write_final_point()
+        finally:
+            self._writer.close()
+
+    async def _write_final_point(self) -> None:
+        context, reason = self._context, "barnabas.backup.stop.timeout.ms has passed"
+        try:
+            async with asyncio.timeout(context.config.barnabas_backup_stop_timeout_ms / 1000):
+                while True:
+                    try:
+                        await write_final_point(context, self._writer, self._participant.uploader)
+                    except (BackupError, StoreError) as error:
+                        reason = str(error)
+                        if isinstance(error, FencedError | UnsupportedError):
+                            break
+                        if isinstance(error, StoreError) and not error.retriable:
+                            break
+                        await asyncio.sleep(RETRY_S * (1 + context.environment.random.random()))
+                    else:
+                        logger.info("The backup in %s has all records of this broker", context.store.location)
+                        return
+        except TimeoutError:
+            pass
+        logger.error("The backup in %s may lack this broker's last records: %s", context.store.location, reason)

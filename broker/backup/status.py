@@ -1,0 +1,65 @@
+"""The status of the backup, which every broker copies from the coordinator, and the errors that determine it."""
+
+from __future__ import annotations
+
+import enum
+from typing import ClassVar
+
+import msgspec
+
+
+class State(enum.StrEnum):
+    STARTING = "starting"
+    OK = "ok"
+    INCOMPLETE = "incomplete"
+    FAILING = "failing"
+    FENCED = "fenced"
+    UNSUPPORTED = "unsupported"
+
+
+class BackupStatus(msgspec.Struct, frozen=True):
+    state: State = State.STARTING
+    reason: str = ""
+    point: int = 0
+    """The number of the latest point; 0 if there is none, or the backup has not been read yet."""
+    point_ms: int = -1
+    current_ms: int = -1
+    """The backup has everything that was committed at this time. It advances without new points while nothing
+    changes."""
+    oldest_ms: int = -1
+    """The time of the oldest point that can be restored."""
+    is_owner: bool = False
+    """Whether the backup was found to be this cluster's."""
+
+    def as_entries(self) -> dict[str, str]:
+        """Returns the status as DescribeConfigs shows it."""
+        values = {
+            "state": self.state,
+            "reason": self.reason,
+            "point": self.point,
+            "point.ms": self.point_ms,
+            "current.ms": self.current_ms,
+        }
+        return {f"barnabas.backup.status.{name}": str(value) for name, value in values.items()}
+
+
+class BackupError(Exception):
+    """No backup point can be made now."""
+
+    state: ClassVar[State] = State.FAILING
+
+
+class FencedError(BackupError):
+    """The backup belongs to another cluster, or to another copy of this one."""
+
+    state = State.FENCED
+
+
+class UnsupportedError(BackupError):
+    """A broker or the store lacks a feature that the backup needs."""
+
+    state = State.UNSUPPORTED
+
+
+class RetryError(BackupError):
+    """An ordinary race, such as a leader election, spoiled this attempt."""

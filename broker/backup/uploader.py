@@ -1,0 +1,157 @@
+"""Uploads spans of many logs into as few objects as possible.
+
+A thread finds the pieces of the next object and opens their files; the I/O process reads and uploads them. A log that
+retention, compaction or truncation changes meanwhile stays unfinished, and does not hold up the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from broker.backup.jobs import RangeSource, UploadedObject, UploadRanges
+from broker.backup.log_snapshot import LogSnapshot, Piece
+from broker.backup.messages import Outcome, Span, SpanResult, Task, TaskResult, Uploaded
+from broker.backup.store import BackupStore
+from broker.environment.environment import Environment
+from broker.environment.time_slicing import TimeSlicer
+from protocol.errors import ApiError
+from storage.backup.data_objects import OBJECT_BYTES_MAX, RANGE_BYTES_MAX
+from storage.backup.points import DATA, PartitionKey, Range, object_key
+from storage.files import File
+from storage.remote.errors import StoreError
+
+FILES_MAX: Final = 2000
+"""The number of segment files that one object reads."""
+SCARCE_FILES_MAX: Final = 32
+BACKLOG_BYTES: Final = 1 << 30
+"""After this much, divisible spans end early. The coordinator keeps the progress and takes a new cut, so a failure
+during a long first backup loses little."""
+
+
+@dataclass(slots=True, eq=False)
+class _SpanUpload:
+    snapshot: LogSnapshot
+    span: Span
+    result: SpanResult
+    open_ranges: int = 0
+    """The number of its ranges that are planned and not uploaded yet."""
+    is_planned: bool = False
+
+
+@dataclass(slots=True, eq=False)
+class _PlannedRange:
+    upload: _SpanUpload
+    start_offset: int
+    end_offset: int
+    size: int = 0
+    pieces: list[Piece] = field(default_factory=list)
+
+
+class Uploader:
+    def __init__(self, store: BackupStore, environment: Environment) -> None:
+        self._store = store
+        self._environment = environment
+        self.uploaded_bytes = 0
+
+    async def upload(
+        self, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
+    ) -> Uploaded:
+        """Does the tasks for the point with this number."""
+        uploaded, uploads = Uploaded(), []
+        slicer = TimeSlicer(self._environment.clock)
+        for task in tasks:
+            snapshot = snapshots[task.key]
+            result = TaskResult(task.key, [SpanResult() for _ in task.spans])
+            if task.last_offset >= 0:
+                result.diverges_at = snapshot.divergence(task.last_offset, task.last_epoch)
+            if snapshot.is_valid:
+                uploaded.tasks.append(result)
+                if result.diverges_at < 0:
+                    uploads += [_SpanUpload(snapshot, *each) for each in zip(task.spans, result.spans, strict=True)]
+            await slicer.pause()
+        problems: list[str] = []
+        objects = _objects(_ranges(uploads, problems))
+        reader = self._environment.executor.lane("backup")
+        try:
+            while uploads and (ranges := await reader.run(next, objects, None)) is not None:
+                await self._upload_object(number, ranges, uploaded)
+        except StoreError as error:
+            uploaded.error = str(error)
+        for each in uploads:
+            if each.is_planned and not each.open_ranges and each.result.outcome is Outcome.UNFINISHED:
+                each.result.outcome = Outcome.DONE
+        uploaded.tasks = [each for each in uploaded.tasks if snapshots[each.key].is_valid]
+        uploaded.problem = problems[0] if problems else ""
+        return uploaded
+
+    async def _upload_object(self, number: int, ranges: list[_PlannedRange], uploaded: Uploaded) -> None:
+        files: list[File] = []
+        sources = []
+        for each in ranges:
+            parts = tuple((len(files) + index, piece.position, piece.size) for index, piece in enumerate(each.pieces))
+            files += [piece.file for piece in each.pieces]
+            sources.append(RangeSource(each.start_offset, each.end_offset, each.upload.span.needs_all_records, parts))
+        key = object_key(DATA, number, self._environment.random.uuid())
+        stored: UploadedObject = await self._store.run(UploadRanges(key, sources), files)
+        uploaded.object_sizes[key] = stored.size
+        self.uploaded_bytes += stored.size
+        for index, (each, entry) in enumerate(zip(ranges, stored.entries, strict=True)):
+            upload = each.upload
+            upload.open_ranges -= 1
+            if index in stored.compacted:
+                upload.result.outcome = Outcome.COMPACTED
+            last_epoch = upload.snapshot.epoch_at(each.end_offset - 1)
+            upload.result.ranges.append(Range(each.start_offset, each.end_offset, last_epoch, key, *entry))
+
+
+def _objects(ranges: Iterator[_PlannedRange]) -> Iterator[list[_PlannedRange]]:
+    planned: list[_PlannedRange] = []
+    size = files = 0
+    for each in ranges:
+        planned.append(each)
+        size, files = size + each.size, files + len(each.pieces)
+        if size >= OBJECT_BYTES_MAX or files >= _files_max(each.upload):
+            yield planned
+            planned, size, files = [], 0, 0
+    if planned:
+        yield planned
+
+
+def _files_max(upload: _SpanUpload) -> int:
+    return SCARCE_FILES_MAX if upload.snapshot.log.are_files_scarce else FILES_MAX
+
+
+def _ranges(uploads: Sequence[_SpanUpload], problems: list[str]) -> Iterator[_PlannedRange]:
+    total = 0
+    for upload in uploads:
+        try:
+            for each in _ranges_of(upload):
+                if upload.span.is_divisible and total >= BACKLOG_BYTES:
+                    break
+                total += each.size
+                upload.open_ranges += 1
+                yield each
+            else:
+                upload.is_planned = True
+        except (OSError, ApiError) as error:
+            problems.append(f"{upload.snapshot.log.topic_partition} cannot be read: {error}")
+
+
+def _ranges_of(upload: _SpanUpload) -> Iterator[_PlannedRange]:
+    """Yields ranges that cover the span without gaps, or none if it has no batch."""
+    span = upload.span
+    current = _PlannedRange(upload, span.start_offset, span.start_offset)
+    for piece in upload.snapshot.pieces(span.start_offset, span.end_offset):
+        if current.pieces and (current.size + piece.size > RANGE_BYTES_MAX or len(current.pieces) >= SCARCE_FILES_MAX):
+            yield current
+            current = _PlannedRange(upload, current.end_offset, current.end_offset)
+        current.pieces.append(piece)
+        current.size += piece.size
+        current.end_offset = piece.end_offset
+    if current.pieces:
+        current.end_offset = span.end_offset
+        yield current
+    elif span.needs_all_records:
+        upload.result.outcome = Outcome.COMPACTED

@@ -1,0 +1,224 @@
+"""Appends points to the backup, and expires old ones.
+
+A point is created only if its number is free. A writer that finds the number taken reads the backup again, and
+continues only if it is still this cluster's (ownership.py).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.backup.context import BackupContext
+from broker.backup.draft import Draft
+from broker.backup.jobs import AppendPoint, DeleteExpired, FindOldest, PrepareStore, ReadLatest, ReadState
+from broker.backup.metadata import MetadataDigest, encode_image
+from broker.backup.ownership import check_ownership, generation_of
+from broker.backup.status import BackupError, RetryError, UnsupportedError
+from broker.metadata.image import MetadataImage
+from protocol.ids import ZERO_UUID
+from storage.backup.encoding import decode_point, encode_point
+from storage.backup.points import (
+    FIRST_NUMBER,
+    METADATA,
+    PartitionBackup,
+    PartitionKey,
+    PointHeader,
+    object_key,
+    point_key,
+)
+from storage.backup.state import BackupState, full_point, incremental_point, replay
+from storage.remote.errors import ObjectExistsError, StoreError
+from storage.remote.jobs import PutObject
+
+POINTS_PER_FULL: Final = 120
+"""A restore reads at most this many points. Consolidation runs as often."""
+EXPIRIES_PER_WINDOW: Final = 4
+
+logger = logging.getLogger(__name__)
+
+
+class PointWriter:
+    def __init__(self, context: BackupContext) -> None:
+        self._context = context
+        self._store = context.store
+        self._clock = context.environment.clock
+        self._executor = context.environment.executor.lane("backup")
+        self.latest: BackupState | None = None
+        self.draft = Draft(None)
+        self.backup_id = ZERO_UUID
+        self.oldest_ms = -1
+        self.is_owner = False
+        self._in_sync_s: float | None = None
+        """When `latest` was last known to be the store's latest point; None if that is in doubt."""
+        self._digest = MetadataDigest(self._executor)
+        self._next_oldest: PointHeader | None = None
+        self._deletion: asyncio.Task[None] | None = None
+
+    @property
+    def next_number(self) -> int:
+        return FIRST_NUMBER if self.latest is None else self.latest.header.number + 1
+
+    @property
+    def is_full_due(self) -> bool:
+        return self.latest is None or self.next_number - self.latest.header.base >= POINTS_PER_FULL
+
+    @property
+    def expiry_period_s(self) -> float:
+        return self._context.window_s / EXPIRIES_PER_WINDOW
+
+    @property
+    def is_in_sync(self) -> bool:
+        """After a long silence, another writer's point with the next number may have expired already."""
+        return self._in_sync_s is not None and self._clock.monotonic() - self._in_sync_s < self.expiry_period_s
+
+    def doubt(self) -> None:
+        """Notes that another broker may have written a point."""
+        self._in_sync_s = None
+
+    async def sync(self, *, refresh_metadata: bool = True) -> None:
+        """Makes `latest` the store's latest point. Raises BackupError or StoreError."""
+        context, begun_s = self._context, self._clock.monotonic()
+        self._in_sync_s = None
+        known = None if self.latest is None else self.latest.header
+        header = await self._store.run(ReadLatest(0 if known is None else known.number - 1))
+        if header is None and known is not None:
+            logger.error("Backup point %d has disappeared from %s", known.number, self._store.location)
+            header = await self._store.run(ReadLatest(0))
+        if header != known or not self.is_owner:
+            if header is not None:
+                if refresh_metadata and not await context.refresh_metadata():
+                    raise BackupError("the metadata quorum does not respond")
+                image = context.image()
+                await check_ownership(header, context.cluster_id, context.incarnation, image, context.metadata_batch_at)
+            if header is None or not self.is_owner:
+                await self._prepare_store()
+            await self._load(header)
+            self.is_owner = True
+        self._in_sync_s = begun_s
+
+    async def _prepare_store(self) -> None:
+        self.backup_id, is_conditional = await self._store.run(PrepareStore(self._context.environment.random.uuid()))
+        if not is_conditional and self._context.config.barnabas_backup_require_conditional_writes:
+            raise UnsupportedError(
+                "the store ignores conditional writes (If-None-Match), so two writers could damage the backup; "
+                "use another store, or accept that with barnabas.backup.require.conditional.writes=false"
+            )
+
+    async def _load(self, header: PointHeader | None) -> None:
+        state, oldest_ms = None, -1
+        if header is not None:
+            data, oldest_ms = await self._store.run(ReadState(header))
+            state = await self._executor.run(lambda: replay([decode_point(point_key(header.number), data)]))
+            state = replace(state, header=header)
+        self.latest, self.oldest_ms, self.draft, self._next_oldest = state, oldest_ms, Draft(state), None
+
+    async def has_metadata(self, image: MetadataImage) -> bool:
+        """Whether the latest point's metadata object is as good as one of this image."""
+        return self.latest is not None and self.latest.header.metadata_digest == await self._digest.of(image)
+
+    async def write(
+        self,
+        partitions: Mapping[PartitionKey, PartitionBackup],
+        image: MetadataImage,
+        time_ms: int,
+        stale: Sequence[PartitionKey],
+        *,
+        is_clean_stop: bool = False,
+        is_full: bool = False,
+    ) -> None:
+        """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken."""
+        before, begun_s = self.latest, self._clock.monotonic()
+        header = await self._header(image, time_ms, tuple(stale), is_clean_stop)
+        state = BackupState(header, partitions, self.draft.object_sizes)
+        is_full = is_full or self.is_full_due
+        state, data = await self._executor.run(_encode, None if is_full else before, state)
+        self._in_sync_s = None
+        try:
+            await self._store.run(AppendPoint(header.number, data))
+        except ObjectExistsError:
+            raise RetryError(f"another writer has made point {header.number}") from None
+        self.latest, self.draft, self._in_sync_s = state, Draft(state), begun_s
+        if before is None:
+            self.oldest_ms = header.time_ms
+        elif self._next_oldest is not None:
+            self.oldest_ms, self._next_oldest = self._next_oldest.time_ms, None
+            self._deletion = asyncio.create_task(self._delete_expired(state.header))
+
+    async def _header(
+        self, image: MetadataImage, time_ms: int, stale: tuple[PartitionKey, ...], is_clean_stop: bool
+    ) -> PointHeader:
+        context, number = self._context, self.next_number
+        header = self.latest.header if self.latest is not None else self._first_header(image)
+        # A broker that stops may have older metadata than the writer before it.
+        if image.offset >= header.metadata_offset or header.metadata_timestamp_ms < 0:
+            if not await self.has_metadata(image):
+                key = object_key(METADATA, number, context.environment.random.uuid())
+                await self._store.run(PutObject(key, await self._executor.run(encode_image, image)))
+                header = replace(header, metadata_key=key, metadata_digest=await self._digest.of(image))
+            header = replace(
+                header,
+                metadata_offset=image.offset,
+                metadata_epoch=image.epoch,
+                metadata_timestamp_ms=image.provenance.append_timestamp_ms,
+                incarnations=tuple(broker.incarnation_id for broker in image.cluster.brokers.values()),
+            )
+        epochs = (partition.leader_epoch for _, _, partition in image.topics.partitions())
+        return replace(
+            header,
+            number=number,
+            oldest=header.oldest if self._next_oldest is None else self._next_oldest.number,
+            time_ms=max(header.time_ms, time_ms),
+            highest_leader_epoch=max(header.highest_leader_epoch, max(epochs, default=0)),
+            next_producer_id=max(header.next_producer_id, image.producer_ids.next_producer_id),
+            is_clean_stop=is_clean_stop,
+            stale=stale,
+            last_complete=header.last_complete if stale else number,
+            restore=b"",
+        )
+
+    def _first_header(self, image: MetadataImage) -> PointHeader:
+        cluster_id = self._context.cluster_id
+        return PointHeader(
+            number=FIRST_NUMBER,
+            base=FIRST_NUMBER,
+            time_ms=0,
+            cluster_id=cluster_id,
+            generation=generation_of(image, cluster_id),
+            generation_start=FIRST_NUMBER,
+            metadata_key="",
+        )
+
+    async def plan_expiry(self) -> bool:
+        """Finds the points that have left the window. The next point gives them up, which proves that the backup is
+        still this cluster's, and only then are they deleted. Returns whether a full point is needed: for that, or so
+        that the latest points can expire one day."""
+        if self.latest is None or (self._deletion is not None and not self._deletion.done()):
+            return False
+        header = self.latest.header
+        since_ms = self._clock.wall_ms() - self._context.config.barnabas_backup_window_ms
+        oldest = await self._store.run(FindOldest(header, since_ms))
+        self._next_oldest = oldest if oldest.number > header.oldest else None
+        return self._next_oldest is not None or not header.is_full
+
+    async def _delete_expired(self, header: PointHeader) -> None:
+        try:
+            count = await self._store.run(DeleteExpired(header))
+        except StoreError as error:
+            logger.warning("Expired objects of the backup stay until the next expiry: %s", error)
+        else:
+            logger.info("Deleted %d expired objects of the backup; its oldest point is %d", count, header.oldest)
+
+    def close(self) -> None:
+        if self._deletion is not None:
+            self._deletion.cancel()
+
+
+def _encode(before: BackupState | None, state: BackupState) -> tuple[BackupState, bytes]:
+    point = full_point(state) if before is None else incremental_point(before, state)
+    sizes = point.object_sizes if before is None else state.object_sizes
+    return BackupState(point.header, state.partitions, sizes), encode_point(point)

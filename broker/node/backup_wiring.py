@@ -1,0 +1,70 @@
+"""Creates a broker's backup service. It is imported only if `barnabas.backup.url` is set."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from broker.backup.context import BackupContext
+from broker.backup.service import BackupService
+from broker.backup.store import BackupStore
+from broker.cluster.metadata_freshness import MetadataFreshnessCheck
+from broker.cluster.registration import BrokerIdentity
+from broker.environment.environment import Environment
+from broker.environment.errors import StartupError
+from broker.environment.store_clients import StoreClient
+from broker.network import broker_links
+from broker.replication.replica_manager import ReplicaManager
+from client.credentials.outgoing import Outgoing
+from config.node_config import NodeConfig
+from protocol.errors import ApiError
+from protocol.records.batch import RecordBatch
+from storage.remote.errors import InvalidLocationError
+from storage.remote.location import parse_url
+
+if TYPE_CHECKING:
+    from broker.node.broker_role import Quorum
+
+
+def new_backup_service(
+    config: NodeConfig,
+    environment: Environment,
+    quorum: Quorum,
+    identity: BrokerIdentity,
+    replicas: ReplicaManager,
+    store_client: StoreClient,
+    freshness: MetadataFreshnessCheck,
+    security: Outgoing,
+) -> BackupService:
+    """Raises StartupError. Nobody else may use `freshness`: a shared request could be older than the cut."""
+    try:
+        location = parse_url(config.barnabas_backup_url or "")
+    except InvalidLocationError as error:
+        raise StartupError(f"barnabas.backup.url: {error}") from None
+
+    async def metadata_batch_at(offset: int) -> tuple[int, int] | None:
+        log = quorum.metadata_log
+        try:
+            data = await environment.executor.run(log.read(offset, 1, log.end_offset).read)
+        except ApiError:
+            if offset < log.start_offset:
+                return None
+            raise
+        batch = RecordBatch(memoryview(data))
+        return batch.partition_leader_epoch, batch.max_timestamp
+
+    links = broker_links.for_backup(
+        config, environment.clock, environment.random, quorum.reachability.attempted, security
+    )
+    context = BackupContext(
+        config=config,
+        cluster_id=identity.cluster_id,
+        incarnation=identity.incarnation_id,
+        environment=environment,
+        store=BackupStore(store_client, location),
+        replicas=replicas,
+        image=lambda: quorum.cache.image,
+        refresh_metadata=freshness.is_known,
+        metadata_batch_at=metadata_batch_at,
+        connect=links.connect,
+    )
+    return BackupService(context)

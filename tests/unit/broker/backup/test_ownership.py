@@ -1,0 +1,156 @@
+"""Only one cluster writes to a backup, and a cluster that cannot make one says why."""
+
+import asyncio
+import copy
+
+from msgspec.structs import replace
+
+from protocol.apis import BARNABAS_BACKUP
+from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
+from storage.backup.state import full_point
+from tests.simulation.object_store import _Requests
+from tests.unit.broker.backup.cluster import BackupCluster, run
+
+
+async def check_refused(cluster, reason):
+    """The backup stays as it is, through a clean stop and another start."""
+    (machine,) = cluster.machines
+    before = dict(cluster.store.objects)
+    for number in range(2):
+        await cluster.start(machine)
+        assert reason in (await cluster.until_state("fenced")).reason
+        for index in range(10):
+            await cluster.create(f"more-{number}-{index}")
+        await cluster.stop(machine)
+        assert cluster.store.objects == before
+
+
+@run()
+async def test_an_empty_disk_with_the_same_cluster_id_is_refused(cluster):
+    await cluster.create("orders")
+    await cluster.stop(*cluster.machines)
+    cluster.machines[0].replace_disk()
+    await check_refused(cluster, "another copy of this cluster")
+
+
+@run()
+async def test_another_cluster_is_refused(cluster):
+    (machine,) = cluster.machines
+    await cluster.stop(machine)
+    machine._format_options = machine._format_options._replace(cluster_id="b3RoZXItY2x1c3Rlci1pZA")
+    machine.replace_disk()
+    await check_refused(cluster, "it is the backup of cluster")
+
+
+@run()
+async def test_a_copy_that_lacks_one_record_is_refused_even_after_its_metadata_has_grown(cluster):
+    (machine,) = cluster.machines
+    await cluster.create("orders")
+    await cluster.until_backed_up()
+    machine.disk.on_death, on_death = None, machine.disk.on_death
+    old_disk, machine.disk.on_death = copy.deepcopy(machine.disk), on_death
+    await cluster.produce("orders", b"value")
+    await cluster.until_backed_up()
+    machine.end(with_power=True)
+    await asyncio.sleep(1)
+    machine.disk = old_disk
+    old_disk.kill()
+    await check_refused(cluster, "another copy of this cluster")
+
+
+@run()
+async def test_a_restart_alone_writes_no_point(cluster):
+    (machine,) = cluster.machines
+    await cluster.create("orders")
+    await cluster.produce("orders", b"value")
+    await cluster.until_backed_up()
+    before = dict(cluster.store.objects)
+    machine.end(with_power=True)
+    await asyncio.sleep(1)
+    await cluster.start(machine)
+    await cluster.until_backed_up()
+    assert cluster.store.objects == before
+
+
+@run()
+async def test_a_cluster_whose_backup_was_taken_over_is_fenced_and_serves_on(cluster):
+    await cluster.create("orders")
+    await cluster.until_backed_up()
+    state = cluster.chain.state(cluster.chain.latest().number)
+    header = replace(state.header, number=state.header.number + 1, generation="restored")
+    cluster.chain.append(full_point(replace(state, header=header)))
+    await cluster.produce("orders", b"value")
+    assert "has taken it over" in (await cluster.until_state("fenced")).reason
+    assert not cluster.machines[0].node.broker.backup.may_change_tiered_storage()
+    await cluster.produce("orders", b"value")
+    await cluster.stop(*cluster.machines)
+    assert cluster.chain.latest().generation == "restored"
+
+
+@run(barnabas_backup_window_ms=60_000)
+async def test_a_backup_that_was_deleted_is_made_again(cluster):
+    await cluster.create("orders")
+    await cluster.produce("orders", b"value")
+    await cluster.until_backed_up()
+    cluster.view.delete(cluster.keys(""))
+    await cluster.until(cluster.chain.latest)
+    assert cluster.values("orders") == [b"value"]
+
+
+def test_a_store_that_ignores_conditional_writes_needs_consent(monkeypatch):
+    monkeypatch.setattr(_Requests, "create", lambda self, key, data: self.put(key, (data,)))
+
+    @run()
+    async def refused(cluster):
+        assert "ignores conditional writes" in (await cluster.until_state("unsupported")).reason
+        await cluster.stop(*cluster.machines)
+        assert cluster.chain.latest() is None
+
+    @run(barnabas_backup_require_conditional_writes="false")
+    async def accepted(cluster):
+        await cluster.until_state("ok")
+
+    refused()
+    accepted()
+
+
+def cluster_with(index, url):
+    cluster = BackupCluster(3)
+    machine = cluster.machines[index]
+    machine.reconfigure({"barnabas.backup.url": url})
+    return cluster
+
+
+def test_a_broker_without_the_private_api_is_named():
+    for index in (0, 2):
+        cluster = cluster_with(index, "")
+
+        async def scenario(cluster=cluster, index=index):
+            status = await cluster.until_state("unsupported", cluster.machines[1])
+            assert f"broker {index + 1} takes no part in backups: it is Apache Kafka" in status.reason
+
+        cluster.run(scenario)
+
+
+def test_a_broker_with_another_url_is_named():
+    cluster = cluster_with(2, "s3://other/place")
+
+    async def scenario():
+        await cluster.until(lambda: "broker 3: its barnabas.backup.url is s3://other/place" in cluster.status().reason)
+
+    cluster.run(scenario)
+
+
+@run()
+async def test_clients_see_the_status_but_not_the_private_api(cluster):
+    (machine,) = cluster.machines
+    versions = await cluster.ask(machine, ApiVersionsRequest(), 2, ApiVersionsResponse)
+    assert BARNABAS_BACKUP not in [each.api_key for each in versions.api_keys]
+    await cluster.until_state("ok")
+    keys = ["barnabas.backup.status.state", "barnabas.backup.status.point"]
+    resource = DescribeConfigsRequest.DescribeConfigsResource(
+        resource_type=4, resource_name="1", configuration_keys=keys
+    )
+    response = await cluster.ask(machine, DescribeConfigsRequest(resources=[resource]), 4, DescribeConfigsResponse)
+    assert [(each.value, each.read_only) for each in response.results[0].configs] == [("ok", True), ("1", True)]
