@@ -135,7 +135,7 @@ class _Producer:
     RECORDS: Final = 16
 
     def __init__(self, client: Client, topic: Topic, number: int, transactional_id: str | None = None) -> None:
-        request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=60_000)
+        request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=600_000)
         response = client.call(request, 4, InitProducerIdResponse)
         self._id, self._epoch, self._sequence = response.producer_id, response.producer_epoch, 0
         self._transactional_id = transactional_id
@@ -173,9 +173,16 @@ class _Producer:
         self._id, self._epoch, self._sequence = ended.producer_id, ended.producer_epoch, 0
 
 
-def idempotent(client: Client) -> Workload:
+def _producers(client: Client, topic: Topic, count: int, *, is_transactional: bool) -> list[_Producer]:
+    if is_transactional:
+        client.find_coordinator(topic.name, key_type=1)
+    return [_Producer(client, topic, i, f"{topic.name}-{i}" if is_transactional else None) for i in range(count)]
+
+
+def idempotent(client: Client, *, in_transaction: bool = False) -> Workload:
+    """With `in_transaction`, each producer has one transaction, which stays open."""
     topic = client.create_topic(PARTITIONS)
-    producers = [_Producer(client, topic, number) for number in range(CONNECTIONS)]
+    producers = _producers(client, topic, CONNECTIONS, is_transactional=in_transaction)
     return Workload(
         [producer.produce for producer in producers for _ in range(5)],
         after_round=_offset_check(client, topic, _Producer.RECORDS),
@@ -183,10 +190,9 @@ def idempotent(client: Client) -> Workload:
     )
 
 
-def transactional(client: Client) -> Workload:
+def transactions(client: Client) -> Workload:
     topic = client.create_topic(PARTITIONS)
-    client.find_coordinator(topic.name, key_type=1)
-    producers = [_Producer(client, topic, i, f"{topic.name}-{i}") for i in range(TRANSACTIONAL_PRODUCERS)]
+    producers = _producers(client, topic, TRANSACTIONAL_PRODUCERS, is_transactional=True)
     return Workload(
         [producer.transact for producer in producers],
         requests_each=2,

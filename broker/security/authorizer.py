@@ -95,18 +95,25 @@ class Authorizer:
             audit_logger.log(logging.DEBUG if is_allowed else logging.INFO, "%s", text)
         return is_allowed
 
-    def has_granted(self, principal: str, client_host: str, operation: Operation, topics: Iterable[str]) -> bool:
-        """Whether `refused` would allow all topics from the cache, without logging. A caller that uses the result must
+    def has_granted(
+        self,
+        principal: str,
+        client_host: str,
+        operation: Operation,
+        names: Iterable[str],
+        resource: ResourceType = ResourceType.TOPIC,
+    ) -> bool:
+        """Whether `refused` would allow all names from the cache, without logging. A caller that uses the result must
         call `relied_on`."""
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
         if principal in self._super_users:
             return True
         granted = self._granted
-        return all((principal, client_host, operation, ResourceType.TOPIC, topic) in granted for topic in topics)
+        return all((principal, client_host, operation, resource, name) in granted for name in names)
 
-    def relied_on(self, topics: Iterable[str]) -> None:
-        self.allowed += len(set(topics))
+    def relied_on(self, names: Iterable[str]) -> None:
+        self.allowed += len(set(names))
 
     def refused(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Iterable[str], *, log: bool = True

@@ -40,6 +40,7 @@ typedef struct {
     PyObject *batches;
     Response response;
     int has_record_errors;
+    int transactional; /* The attribute that all batches must have: set if the request has a transactional id. */
 } Produced;
 
 /* Writes a partition's result, without its base offset, log append time and log start offset. Returns their
@@ -74,27 +75,38 @@ static int take_produced(Request *request, PyObject *topic, void *context)
     Cursor records = {start, request->rest.at};
     if (start == NULL || !take_batch(&records, &batch) || records.at != records.end || !take_no_tags(request))
         return 0;
-    if (batch.magic != 2 || batch.attributes & ~CODEC || batch.attributes > ZSTD || batch.base_offset != 0 ||
-        batch.count <= 0 || batch.last_offset_delta != batch.count - 1 ||
+    int codec = batch.attributes & CODEC;
+    if (batch.magic != 2 || (batch.attributes & ~CODEC) != produced->transactional || codec > ZSTD ||
+        batch.base_offset != 0 || batch.count <= 0 || batch.last_offset_delta != batch.count - 1 ||
         (batch.producer_id >= 0 && batch.base_sequence < 0) || is_sound(produced->crc32c, &batch) != 1)
         return 0;
-    if (!batch.attributes && !check_records(&batch, &found))
+    if (!codec && !check_records(&batch, &found))
         return 0;
     int64_t place = put_produced(&produced->response, partition, produced->has_record_errors);
     if (place < 0)
         return 0;
-    int64_t of_batch[] = {start - request->frame, size,          batch.count, batch.producer_id, batch.producer_epoch,
-                          batch.base_sequence,    batch.max_timestamp};
-    int64_t numbers[] = {partition, batch.attributes, found.earliest, found.lacks_key, place};
-    PyObject *tuple = pack(NULL, of_batch, 7, NULL);
+    int64_t of_batch[] = {start - request->frame, size, batch.count, batch.producer_id, batch.producer_epoch,
+                          batch.base_sequence, batch.max_timestamp, produced->transactional != 0};
+    int64_t numbers[] = {partition, codec, found.earliest, found.lacks_key, place};
+    PyObject *tuple = pack(NULL, of_batch, 8, NULL);
     return add_item(produced->batches, tuple == NULL ? NULL : pack(topic, numbers, 5, tuple));
 }
 
+/* Reads the transactional id. Returns None if there is none, or NULL. */
+static PyObject *take_transactional_id(Request *request)
+{
+    int64_t size;
+    if (!take_length(request, 2, &size) || size > INT16_MAX)
+        return NULL;
+    if (size == -1)
+        return Py_NewRef(Py_None);
+    const char *text = (const char *)take(&request->rest, size);
+    return text == NULL ? NULL : PyUnicode_DecodeUTF8(text, (Py_ssize_t)size, NULL);
+}
+
 PyDoc_STRVAR(read_produce_doc,
-             "read_produce(frame, crc32c) -> (acks, timeout in ms, batches, response), None if anything is unusual. Of each\n"
-             "batch there are topic, partition, codec, earliest timestamp, whether a record has no key, place of its offsets in the\n"
-             "response, and (place in the frame, size, number of records, producer id and epoch, first sequence, largest timestamp).\n"
-             "Nothing is known of the records of compressed batches.");
+             "read_produce(frame, crc32c) -> (acks, timeout in ms, batches, transactional id, response), or None if anything\n"
+             "is unusual. `Produced` in _native.pyi describes a batch.");
 
 static PyObject *read_produce(PyObject *Py_UNUSED(module), PyObject *args)
 {
@@ -102,27 +114,29 @@ static PyObject *read_produce(PyObject *Py_UNUSED(module), PyObject *args)
     Request request;
     Produced produced = {0};
     Response *response = &produced.response;
-    PyObject *result = NULL;
-    int64_t transactional_id, acks, timeout_ms, topics;
+    PyObject *result = NULL, *transactional_id = NULL;
+    int64_t acks, timeout_ms, topics;
     if (!PyArg_ParseTuple(args, "y*O", &frame, &produced.crc32c))
         return NULL;
-    if (open_request(&frame, &PRODUCE_VERSIONS, &request) && take_length(&request, 2, &transactional_id) &&
-        transactional_id == -1 && take_int(&request.rest, 2, &acks) && take_int(&request.rest, 4, &timeout_ms) &&
+    if (open_request(&frame, &PRODUCE_VERSIONS, &request) && (transactional_id = take_transactional_id(&request)) &&
+        take_int(&request.rest, 2, &acks) && take_int(&request.rest, 4, &timeout_ms) &&
         take_length(&request, 4, &topics) && begin_response(response, request.is_flexible, request.correlation_id)) {
         put_length(response, 4, topics);
         produced.has_record_errors = request.version >= RECORD_ERRORS_FROM;
+        produced.transactional = transactional_id == Py_None ? 0 : TRANSACTIONAL;
         produced.batches = PyList_New(0);
         if (produced.batches != NULL && take_topics(&request, topics, response, take_produced, &produced) &&
             take_no_tags(&request) && make_room(response, FIELDS_BYTES_MAX)) {
             put_int(response, 4, 0); /* throttle time */
             put_no_tags(response);
             write_big(response->start, 4, response->used - 4);
-            result = Py_BuildValue("(iiON)", (int)acks, (int)timeout_ms, produced.batches,
+            result = Py_BuildValue("(iiOON)", (int)acks, (int)timeout_ms, produced.batches, transactional_id,
                                    PyByteArray_FromStringAndSize((const char *)response->start, (Py_ssize_t)response->used));
         }
     }
     PyMem_Free(response->start);
     Py_XDECREF(produced.batches);
+    Py_XDECREF(transactional_id);
     PyBuffer_Release(&frame);
     return result == NULL ? not_plain() : result;
 }

@@ -73,9 +73,11 @@ def batches() -> list[bytes]:
 
 
 def produces() -> list[bytes]:
+    first, second, transactional, packed = batches()
     return [
         frame(
             ProduceRequest(
+                transactional_id=transactional_id,
                 acks=-1,
                 timeout_ms=1000,
                 topic_data=[
@@ -84,7 +86,7 @@ def produces() -> list[bytes]:
                         topic_id=Uuid(bytes([topic]) * 16),
                         partition_data=[
                             ProduceRequest.PartitionProduceData(index=index, records=batch)
-                            for index, batch in enumerate(batches()[topic:])
+                            for index, batch in enumerate(some[topic:])
                         ],
                     )
                     for topic in range(2)
@@ -93,6 +95,7 @@ def produces() -> list[bytes]:
             version,
         )[4:]
         for version in range(7, 14)
+        for transactional_id, some in ((None, [first, second, packed]), ("id", [transactional] * 2))
     ]
 
 
@@ -122,7 +125,9 @@ def read_produce(native: Any, data: array[int]) -> None:
     asked = [(topic, each) for topic in request.topic_data for each in topic.partition_data]
     assert found[:2] == (request.acks, request.timeout_ms) and len(found[2]) == len(asked)
     for (name, partition, codec, earliest, _, _, batch), (topic, each) in zip(found[2], asked, strict=True):
-        start, size, count, _, _, _, latest = batch
+        start, size, count, _, _, _, latest, is_transactional = batch
+        assert found[3] == request.transactional_id and is_transactional == (found[3] is not None)
+        assert is_transactional == bool(data[start + 22] & 0x10)
         assert (name, partition) == (topic.topic_id if version >= 13 else topic.name, each.index)
         records = bytes(data[start : start + size])
         assert records == bytes(each.records)

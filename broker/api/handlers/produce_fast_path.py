@@ -1,8 +1,8 @@
 """The fast path for Produce, from frame to response, using the C extension.
 
-Nearly all requests qualify: version 7 or later, acks=1 or all, and batches that can be stored unchanged. `read_produce`
-parses the request, validates the batches and encodes the response except for the offsets. In any other case
-`handle_fast_path` returns None without side effects, and `produce.py` takes over.
+Nearly all requests qualify: version 7 or later, acks=1 or all, and batches that can be stored unchanged and begin no
+transaction. `read_produce` parses the request, validates the batches and encodes the response except for the offsets.
+In any other case `handle_fast_path` returns None without side effects, and `produce.py` takes over.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from broker.network.server.outcome import Frame, Parts
 from broker.replication.directories.slow_directories import SLOW_WRITE_S
 from broker.replication.leader.delayed import DelayedProduce, OffsetQueue, OnOutcome
 from broker.replication.replica import ACKS_ALL, Replica
-from protocol.acls import Operation
+from protocol.acls import Operation, ResourceType
 from protocol.apis import PRODUCE, response_header_version
 from protocol.errors import ErrorCode
 from protocol.messages.header import ResponseHeader
@@ -32,6 +32,7 @@ from protocol.topic_names import INTERNAL_TOPICS
 from storage.validation import NextBatch, fast_path_limits, has_sound_records
 
 if TYPE_CHECKING:
+    from broker.security.authorizer import Authorizer
     from protocol.records._native import Produced
 
 
@@ -57,10 +58,12 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
     request = _native.read_produce(frame, crc32c)
     if request is None:
         return None
-    acks, timeout_ms, batches, response = request
+    acks, timeout_ms, batches, transactional_id, response = request
     now_ms = clock.wall_ms()
     appends = _validate(frame, context, batches, now_ms) if acks in (ACKS_ALL, 1) else None
-    if not appends:
+    if not appends or (transactional_id is not None and not _continue_transaction(appends)):
+        return None
+    if node.authorizer is not None and not _is_authorized(node.authorizer, context, appends, transactional_id):
         return None
     has_errors = False
     waiting: list[tuple[int, OffsetQueue, int]] = []
@@ -123,7 +126,7 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
                 settings.rules_on_loop, now_ms
             )
         state = replica.state
-        start, size, _, _, _, _, latest = batch
+        start, size, _, _, _, _, latest, _ = batch
         if (
             not state.is_leader
             or not state.has_enough_in_sync
@@ -137,13 +140,34 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
         ):
             return None
         found.append((replica, response_position, batch))
-    authorizer = context.node.authorizer
-    if authorizer is not None:
-        topics = [replica.topic_partition.topic for replica, _, _ in found]
-        if not authorizer.has_granted(context.principal, context.client_host, Operation.WRITE, topics):
-            return None
-        authorizer.relied_on(topics)
     return found
+
+
+def _continue_transaction(appends: list[_Append]) -> bool:
+    """Whether all batches are from one producer, whose transaction is open in their partitions."""
+    producer = appends[0][2][3:5]
+    return all(
+        batch[3:5] == producer and replica.log.producer_state.has_ongoing_transaction(*producer)
+        for replica, _, batch in appends
+    )
+
+
+def _is_authorized(
+    authorizer: Authorizer, context: RequestContext, appends: list[_Append], transactional_id: str | None
+) -> bool:
+    """Whether the authorizer's cache allows the request. Only then does it count as checked."""
+    principal, host = context.principal, context.client_host
+    topics = [replica.topic_partition.topic for replica, _, _ in appends]
+    if not authorizer.has_granted(principal, host, Operation.WRITE, topics):
+        return False
+    if transactional_id is not None:
+        if not authorizer.has_granted(
+            principal, host, Operation.WRITE, [transactional_id], ResourceType.TRANSACTIONAL_ID
+        ):
+            return False
+        authorizer.relied_on([transactional_id])
+    authorizer.relied_on(topics)
+    return True
 
 
 def _append_on_general_path(

@@ -13,13 +13,15 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import decode, decode_prefix
-from tests.unit.broker.api.fast_path.twins import NOW_MS, PARTITIONS, REPLICATED, TOPICS, Twin
+from tests.unit.broker.api.fast_path.twins import NOW_MS, PARTITIONS, REPLICATED, TOPICS, TRANSACTIONAL_ID, Twin
 
 PRODUCE_VERSIONS: Final = (3, 5, 7, 8, 9, 10, 12, 13, 13, 13)
 FETCH_VERSIONS: Final = (10, 11, 12, 13, 15, 17, 17, 17, 18)
 NOISE: Final = random.Random(0).randbytes(1 << 17)
 WAIT_MS: Final = 600_000
 """No request waits so long: the test ends each wait."""
+IN_TRANSACTION: Final = 7
+"""The id of a producer whose transaction never ends."""
 
 
 class Requests:
@@ -30,13 +32,14 @@ class Requests:
         self._ids = ids
         self._next: dict[tuple[str, int, int], tuple[int, int]] = {}
         """The producer id and the next sequence of two producers in each partition."""
+        self._next_in_transaction: dict[tuple[str, int], int] = {}
         self._session: tuple[int, int] | None = None
         self._ends: dict[tuple[str, int], int] = {}
 
     def seldom(self, wild: float, tame: float = 0.0) -> bool:
         return self.random.random() < (tame if self.is_tame else wild)
 
-    def _batch(self, topic: str, partition: int) -> bytes | None:
+    def _batch(self, topic: str, partition: int, is_transactional: bool) -> bytes | None:
         draw = self.random
         if self.seldom(0.01, 0.002):
             return None
@@ -49,7 +52,14 @@ class Requests:
             value = NOISE[start : start + size]
             records.append(Record(offset, base + start % 10 - 5, b"k" if has_key else None, value, []))
         fields: dict[str, Any] = {}
-        if draw.random() < 0.7:
+        if is_transactional:
+            fields = {
+                "is_transactional": not self.seldom(0.05, 0.02),
+                "producer_id": IN_TRANSACTION + self.seldom(0.05, 0.02),
+                "producer_epoch": -1 if self.seldom(0.05, 0.02) else 0,
+                "base_sequence": self._next_in_transaction.get((topic, partition), 0) + self.seldom(0.05, 0.02),
+            }
+        elif draw.random() < 0.7:
             key = topic, partition, draw.choice((0, 1))
             producer_id, sequence = self._next.get(key, (1000 + key[2], 0))
             if self.seldom(0.05, 0.005):
@@ -68,12 +78,16 @@ class Requests:
         draw = self.random
         request = ProduceRequest(acks=draw.choice((-1, -1, -1, 1)), timeout_ms=WAIT_MS)
         names = ["usual", *REPLICATED] if self.is_tame else [*TOPICS, *REPLICATED]
+        if is_transactional := draw.random() < 0.2:
+            request.transactional_id = draw.choice((None, "other")) if self.seldom(0.1, 0.05) else TRANSACTIONAL_ID
+            names = ["usual", "pair" if self.is_tame else "small"]
         for name in draw.sample(names, draw.choice((1, 1, 2))):
             partitions = draw.sample(range(PARTITIONS), draw.choice((1, 1, 2, 3)))
             if self.seldom(0.05):
                 partitions.append(draw.choice((7, partitions[0])))
             data = [
-                ProduceRequest.PartitionProduceData(index=each, records=self._batch(name, each)) for each in partitions
+                ProduceRequest.PartitionProduceData(index=each, records=self._batch(name, each, is_transactional))
+                for each in partitions
             ]
             topic_id = self._ids[name]
             request.topic_data.append(
@@ -133,6 +147,8 @@ class Requests:
                 for each in topic.partition_data:
                     if (replica := twin.node.replicas.find(topic.name, each.index)) is not None:
                         self._ends[topic.name, each.index] = replica.log.log_end_offset
+                        if (entry := replica.log.producer_state.producers.get(IN_TRANSACTION)) is not None:
+                            self._next_in_transaction[topic.name, each.index] = entry.last_sequence + 1
         elif request.session_epoch >= 0:
             response = told(answer, request, version)
             goes_on = response is not None and not response.error_code and response.session_id

@@ -22,7 +22,7 @@ from protocol.records.walk import NATIVE
 from tests.support.needs import needs
 from tests.support.wire import frame
 from tests.unit.broker.api.fast_path.random_requests import FETCH_VERSIONS, PRODUCE_VERSIONS, WAIT_MS, Requests, told
-from tests.unit.broker.api.fast_path.twins import NOW_MS, Time, Twin, twins
+from tests.unit.broker.api.fast_path.twins import NOW_MS, TRANSACTIONAL_ID, Time, Twin, twins
 
 REQUESTS = 600
 """For each pair of nodes."""
@@ -43,6 +43,7 @@ def count_short(twin: Twin, counts: Counter[str]) -> None:
         def handle_fast_path(data: Any, context: Any) -> Any:
             result = answer(data, context)
             counts[served.api.name] += result is not None
+            counts["transactional"] += result is not None and TRANSACTIONAL_ID.encode() in bytes(data[:40])
             return result
 
         served.handle_fast_path = handle_fast_path
@@ -104,7 +105,7 @@ async def test_they_end_as_all_others(
             assert ours == expected
     shutil.rmtree(tmp_path)  # A million requests would fill a disk.
     least = REQUESTS // (15 if drawn.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
-    assert min(counts["produce"], counts["fetch"]) > least, counts
+    assert min(counts["produce"], counts["fetch"]) > least and counts["transactional"], counts
     record_property("drawn", {"requests": sent, **counts})
 
 

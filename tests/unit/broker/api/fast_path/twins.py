@@ -39,8 +39,9 @@ REPLICATED: Final = {"pair": [1, FOLLOWER], "lonely": [1]}
 """Topics with a follower, and who is in sync."""
 FORBIDDEN: Final = "strict"
 """What nobody may read or write where there are rights."""
-SETTINGS: Final = {"connections.max.idle.ms": "-1"}
-"""A timer of the loop closes idle connections, and that follows the machine's time."""
+TRANSACTIONAL_ID: Final = "allowed"
+SETTINGS: Final = {"connections.max.idle.ms": "-1", "transaction.partition.verification.enable": "false"}
+"""A timer of the loop closes idle connections, and that follows the machine's time. No coordinator could verify."""
 TURNS_TO_WAKE: Final = 8
 
 
@@ -199,8 +200,14 @@ class Twin:
             yield list(segment.offset_index.positions), list(segment.offset_index.relative_offsets)
             yield list(segment.time_index.timestamps), segment.bytes_since_index_entry, segment.first_timestamp
             for producer_id, entry in log.producer_state.producers.items():
-                yield producer_id, entry.batches, entry.last_timestamp, entry.producer_epoch
-            yield log.producer_state.map_end_offset
+                yield (
+                    producer_id,
+                    entry.batches,
+                    entry.last_timestamp,
+                    entry.producer_epoch,
+                    entry.current_txn_first_offset,
+                )
+            yield log.producer_state.map_end_offset, log.last_stable_offset
             yield [getattr(replica.stats, name) for name in replica.stats.__slots__]
         for key in (PRODUCE, FETCH):
             stats = self.node.dispatcher.served[key].stats
@@ -269,15 +276,15 @@ async def _secure(node: MiniNode) -> None:
         *(
             AccessControlEntryRecord(
                 id=Uuid(bytes([number]) * 16),
-                resource_type=ResourceType.TOPIC,
-                resource_name=topic,
+                resource_type=ResourceType.TRANSACTIONAL_ID if name == TRANSACTIONAL_ID else ResourceType.TOPIC,
+                resource_name=name,
                 pattern_type=PatternType.LITERAL,
                 principal="User:ANONYMOUS",
                 host="*",
                 operation=Operation.ALL,
                 permission_type=Permission.ALLOW,
             )
-            for number, topic in enumerate(sorted({*TOPICS, *REPLICATED} - {FORBIDDEN}))
+            for number, name in enumerate(sorted({*TOPICS, *REPLICATED, TRANSACTIONAL_ID} - {FORBIDDEN}))
         ),
         quota_record("producer_byte_rate", 20_000.0, user=None),
         quota_record("consumer_byte_rate", 200_000.0, user=None),
