@@ -40,6 +40,10 @@ COUNTED: Final = {
     "deliveries": "deliveries",
     "dead_letters": "dead letters",
     "fenced_writes": "fenced writes",
+    "restored_points": "restored points",
+    "restored_incomplete_points": "restored incomplete points",
+    "clean_stops": "clean stops",
+    "expired_objects": "expired objects",
 }
 """The fields of a line that are numbers, and what they are called in `Result.counts`."""
 Line = dict[str, Any]
@@ -155,7 +159,7 @@ def summary(lines: list[Line]) -> str:
     good = [line for line in lines if line["good"]]
     counted = [line for line in good if line["meets_floor"]]
     lone = sum(line["nodes"] == 1 for line in good if not line["meets_floor"])
-    totals = {field: sum(line[field] for line in good) for field in COUNTED}
+    totals = {field: sum(line.get(field, 0) for line in good) for field in COUNTED}
     kinds: Counter[str] = Counter()
     for line in good:
         kinds.update(line["kinds"])

@@ -27,6 +27,8 @@ class HealthCheck(Check):
         await self._until(world.topic_check.why_not_gone)
         await self._until(self.why_not_healthy)
         await self._stop((*world.readers, *world.table_readers))
+        if (backup := world.backup_check) is not None:
+            await self._until(backup.why_not_current)
         world.say("healthy")
 
     async def _stop(self, clients: Sequence[Client]) -> None:

@@ -24,7 +24,7 @@ from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRa
 from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from tests.simulation.clients import TOPIC, Client
 from tests.simulation.machine import Machine
-from tests.simulation.plan import ELECTION_FAULTS, LAST_REPLICA_FAULTS, Plan
+from tests.simulation.plan import BACKUP_FAULTS, ELECTION_FAULTS, LAST_REPLICA_FAULTS, Plan
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -48,7 +48,7 @@ HELP: Final = {
 """What brings about that of which there is not enough."""
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
-    *ELECTION_FAULTS,
+    *ELECTION_FAULTS, *BACKUP_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -96,6 +96,8 @@ class Faults:
         world = self._world
         self._is_over = True
         world.network.heal()
+        if world.backup_check is not None:
+            world.backup_check.store.end_faults()
         for machine in world.machines:
             machine.slowness.delay_s_max = machine.slowness.usual_s
             machine.disk.capacity_bytes = None
@@ -264,6 +266,28 @@ class Faults:
 
         roll(list(self._world.machines))
         return "all"
+
+    def _stop_all(self) -> str | None:
+        for machine in self._world.machines:
+            machine.ask_to_stop()
+        return "all"
+
+    # The backup.
+
+    def _kill_first_broker(self) -> str | None:
+        """It coordinates the backup."""
+        return self._end(next((each for each in self._world.brokers if each.is_alive), None))
+
+    def _store_outage(self) -> str | None:
+        machine = self._rng.choice(self._world.brokers)
+        host = self._rng.choice((None, machine.host))
+        machine.store.begin_outage(self._rng.uniform(0.5, 7), host)
+        return f"for {host or 'all'}"
+
+    def _kill_store_process(self) -> str | None:
+        machine = self._rng.choice(self._world.brokers)
+        machine.store.kill_process(machine.host)
+        return str(machine)
 
     # The network.
 

@@ -62,6 +62,10 @@ class Plan:
     properties: dict[str, str] = field(default_factory=dict)
     topic_configs: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def has_backup(self) -> bool:
+        return "barnabas.backup.url" in self.properties
+
 
 FLOOR: Final = {
     "acknowledged": PLENTY,
@@ -87,6 +91,17 @@ SCHEDULED: Final = range(3_500_000, 4_000_000)
 ELECTIONS: Final = range(4_000_000, 5_000_000)
 """These seeds draw any replication factor and min ISR, and operators change both while brokers are down. Every fourth
 has all workloads and all other faults too; the others are light."""
+BACKUPS: Final = range(6_000_000, 7_000_000)
+"""These seeds make a backup in a store with faults, and restore each of its points. Their load is light."""
+BACKUP_URL: Final = "s3://simulation/backup"
+BACKUP_PROPERTIES: Final = {
+    "barnabas.backup.url": BACKUP_URL,
+    "barnabas.backup.interval.ms": "1000",
+    "barnabas.backup.window.ms": "5000",
+    "barnabas.backup.stop.timeout.ms": "3000",
+}
+BACKUP_FLOOR: Final = {"acknowledged": 100, "faults": 5, "leader changes": 1, "backup points": 8}
+BACKUP_FAULTS: Final = ("store_outage", "store_outage", "kill_store_process", "stop_all", "kill_first_broker") * 2
 ELECTION_FAULTS: Final = (
     "move_back", "move_back", "reassign_freely", "reassign_freely", "cancel_reassignment", "change_min_isr",
     "replace_disk", "last_loses_disk", "unregister", "end_in_turn", "kill_leader", "isolate", "kill_controller",
@@ -109,6 +124,8 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in BACKUPS:
+        return _with_backup(seed, plan)
     if seed in ELECTIONS:
         return _with_election_faults(seed, plan, rng)
     if seed not in FOCUSED and seed not in QUEUES:
@@ -122,6 +139,28 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     if seed in SCHEDULED:
         plan = replace(plan, queue_settings=_draw_queue_settings(rng))
     return replace(plan, workers=plan.members, members=0, committers=0) if seed in QUEUES else plan
+
+
+def _with_backup(seed: int, plan: Plan) -> Plan:
+    """Each seed has transactions, and one of four other workloads."""
+    kind, has_several = seed % 4, len(plan.brokers) > 1
+    return replace(
+        plan,
+        producers=1,
+        think_s=0.5,
+        transactors=int(kind != 1),
+        copiers=int(kind == 0),
+        tables=int(kind == 1),
+        members=2 * (kind == 2),
+        recreators=plan.recreators * (kind == 2),
+        workers=2 * (kind == 3),
+        committers=0,
+        faults=5,
+        calm_s=2.5,
+        floor={name: least for name, least in BACKUP_FLOOR.items() if has_several or name not in OF_SEVERAL_NODES},
+        more_kinds=BACKUP_FAULTS,
+        properties={**plan.properties, **BACKUP_PROPERTIES},
+    )
 
 
 def _draw_queue_settings(rng: random.Random) -> dict[str, str]:
@@ -140,6 +179,8 @@ def _left_out(seed: int) -> tuple[str, ...]:
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the least of everything that a run of this seed shows to count."""
+    if seed in BACKUPS:
+        return BACKUP_FLOOR
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
 
 

@@ -28,6 +28,7 @@ from storage.flush import FlushJob
 from storage.log import Log
 from storage.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from storage.producer_state import ProducerState
+from tests.simulation.planted_backups import BACKUP_BUGS
 from tests.simulation.planted_compaction import COMPACTION_BUGS
 from tests.simulation.planted_groups import GROUP_BUGS
 from tests.simulation.planted_queues import QUEUE_BUGS
@@ -281,5 +282,6 @@ PLANTED: Final = {
         *COMPACTION_BUGS,
         *GROUP_BUGS,
         *QUEUE_BUGS,
+        *BACKUP_BUGS,
     )
 }  # fmt: skip

@@ -5,16 +5,16 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import ELECTIONS, FOCUSED, QUEUES, SCHEDULED, draw_plan
+from tests.simulation.plan import BACKUPS, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
-    ELECTIONS[23],
+    ELECTIONS[23], BACKUPS[0], BACKUPS[1],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have every fault and every size of a cluster."""
-FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30], *ELECTIONS[:60])
+FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30], *ELECTIONS[:60], *BACKUPS[:40])
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -83,6 +83,11 @@ CAUGHT_BY: Final = {
     "updates-forgotten": 1,
     "snapshots-pruned": 4,
     "deposed-leaders-write": 2,
+    "cut-without-pause": 1,
+    "compacted-range-alone": 1,
+    "expired-within-the-window": 1,
+    "live-objects-deleted": 1,
+    "epochs-not-raised": 1,
 }
 """For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
 one: `python -m tests.simulation.search` tells to which."""

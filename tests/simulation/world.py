@@ -24,6 +24,7 @@ from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsRes
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from protocol.topic_names import is_internal
 from tests.simulation.check import Check
+from tests.simulation.check_backup import BackupCheck
 from tests.simulation.check_consumers import ConsumerCheck
 from tests.simulation.check_files import FileCheck
 from tests.simulation.check_groups import EpochHistory, GroupCheck, GroupHistory
@@ -187,6 +188,9 @@ class World:
             self.topic_check,
             self.queue_check,
         ]
+        self.backup_check = BackupCheck(self) if self.plan.has_backup else None
+        if self.backup_check is not None:
+            self.checks.append(self.backup_check)
         self.health = HealthCheck(self)
         self.faults = Faults(self)
         self.loop.set_exception_handler(self._on_loop_error)
@@ -246,6 +250,8 @@ class World:
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.queue_check.listening())
+            if self.backup_check is not None:
+                stack.enter_context(self.backup_check.listening())
             yield
 
     async def _main(self) -> None:
@@ -313,6 +319,8 @@ class World:
             rng = random.Random(self.rng.randrange(1 << 60))
             machine = Machine(self.loop, self.network, node, properties, rng, self.violation)
             machine.rate = 1 + self.rng.uniform(-plan.drift, plan.drift)
+            if self.backup_check is not None:
+                machine.store = self.backup_check.store
             self.machines.append(machine)
             is_left_out = node in plan.controllers[len(plan.controllers) - plan.left_out :]
             is_told = node in plan.controllers and not is_left_out

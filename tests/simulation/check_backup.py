@@ -1,0 +1,179 @@
+"""Backups: every point restores for as long as it is retained, and shows one instant of the cluster.
+
+A point is restored at the end of its life, just before it expires or when the run ends, so it has seen every expiry
+that could damage it. `restored_logs.py` judges the result.
+"""
+
+from __future__ import annotations
+
+import random
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING, Final
+from unittest.mock import patch
+
+from broker.backup.status import State
+from protocol.records.batch import RecordBatch
+from storage.backup.chain import Chain
+from storage.backup.encoding import decode_point
+from storage.backup.points import POINTS, PartitionKey, PointHeader
+from storage.backup.state import BackupState
+from storage.log import Log
+from storage.remote.location import parse_url
+from tests.simulation.check import Check, LogReader, running
+from tests.simulation.object_store import SimulatedStore, StoreFaults
+from tests.simulation.plan import BACKUP_URL
+from tests.simulation.restored_logs import Restored, problems_of, restore_point
+
+if TYPE_CHECKING:
+    from tests.simulation.world import World
+
+SMALL_LIMITS: Final = {
+    "broker.backup.writer.POINTS_PER_FULL": 4,
+    "broker.backup.uploader.OBJECT_BYTES_MAX": 30_000,
+    "broker.backup.uploader.BACKLOG_BYTES": 100_000,
+    "broker.backup.uploader.RANGE_BYTES_MAX": 8_000,
+    "broker.backup.log_snapshot.RANGE_BYTES_MAX": 8_000,
+    "broker.backup.consolidation.RANGE_BYTES_MAX": 8_000,
+    "broker.backup.consolidation.SMALL_RANGE_BYTES": 3_000,
+    "broker.backup.consolidation.TINY_RANGE_BYTES": 300,
+    "broker.backup.consolidation.TINY_OBJECT_BYTES": 2_000,
+    "broker.backup.consolidation.BYTES_PER_POINT": 30_000,
+    "broker.backup.consolidation.COMPACTED_BYTES_MAX": 6_000,
+}
+"""So that a run of a few seconds reaches them all."""
+
+
+class Commits:
+    """The history of one partition: its committed batches before any compaction, and the order of their commits."""
+
+    def __init__(self) -> None:
+        self.batches: list[RecordBatch] = []
+        self.ends: list[int] = [0]
+        self.moments: list[int] = [0]
+        """For each of the ends, how many commits the whole cluster had made when the high watermark reached it."""
+
+
+class BackupCheck(Check):
+    def __init__(self, world: World) -> None:
+        super().__init__(world)
+        rng = random.Random(world.seed + 2)
+        self.store = SimulatedStore(world.loop, rng, world.counts)
+        self.store.faults = StoreFaults.drawn(rng)
+        self.store.faults.latency_s = min(self.store.faults.latency_s, 0.2)
+        self.store.on_change.append(self._on_change)
+        self._view = self.store.view(parse_url(BACKUP_URL))
+        self._commits: defaultdict[PartitionKey, Commits] = defaultdict(Commits)
+        self._moment = 0
+        self._reader = LogReader()
+        self._latest: PointHeader | None = None
+        self._restored: list[Restored] = []
+        self._is_restoring = False
+
+    @contextmanager
+    def listening(self) -> Iterator[None]:
+        advance = Log.advance_high_watermark
+
+        def advancing(log: Log, offset: int) -> bool:
+            has_advanced = advance(log, offset)
+            if has_advanced and not self._is_restoring and log.topic_partition.topic != "__cluster_metadata":
+                self._committed(log)
+            return has_advanced
+
+        with ExitStack() as stack:
+            stack.enter_context(patch.object(Log, "advance_high_watermark", advancing))
+            for name, value in SMALL_LIMITS.items():
+                stack.enter_context(patch(name, value))
+            yield
+
+    def _committed(self, log: Log) -> None:
+        assert log.topic_id is not None
+        key = log.topic_id, log.topic_partition.partition
+        commits = self._commits[key]
+        if log.high_watermark > commits.ends[-1] and not log.files.is_dead:
+            batches = self._reader.batches((key, log), log, log.high_watermark)
+            commits.batches += [each for each in batches if each.base_offset >= commits.ends[-1]]
+            self._moment += 1
+            commits.ends.append(log.high_watermark)
+            commits.moments.append(self._moment)
+
+    def _on_change(self, name: str, data: bytes | None) -> None:
+        if data is None:
+            self.world.counts["expired objects"] += 1
+        elif self.store.objects.get(name, data) != data:
+            self.violation(f"{name} is overwritten")
+        elif POINTS in name:
+            header, latest = decode_point(name, data).header, self._latest
+            if latest is None or header.number >= latest.oldest:  # Otherwise a write has landed after its expiry.
+                self._on_point(header, latest)
+
+    def _on_point(self, header: PointHeader, latest: PointHeader | None) -> None:
+        self.world.say(f"backup point {header.number}, {len(header.stale)} stale")
+        self.world.counts["backup points"] += 1
+        self.world.counts["clean stops"] += header.is_clean_stop
+        self._latest = header
+        if header.number != (1 if latest is None else latest.number + 1):
+            self.violation(f"point {header.number} follows {latest}")
+        if latest is not None and header.oldest > latest.oldest:
+            self._restore(range(latest.oldest, header.oldest))
+            kept_ms = header.time_ms - Chain(self._view).point(header.oldest).header.time_ms
+            window_ms = int(self.world.plan.properties["barnabas.backup.window.ms"])
+            if kept_ms < window_ms and not self.world.counts["clock"]:
+                self.violation(f"point {header.number} keeps only {kept_ms} ms")
+        if header.is_clean_stop:
+            ends = self._ends()
+            self.world.loop.at(self.world.loop.now, lambda: self._check_has_all(header, ends))
+
+    def _check_has_all(self, header: PointHeader, ends: dict[PartitionKey, int]) -> None:
+        for problem in self._missing(header, ends):
+            self.violation(problem)
+
+    def _missing(self, header: PointHeader, ends: dict[PartitionKey, int]) -> Iterator[str]:
+        for key, backup in Chain(self._view).state(header.number).partitions.items():
+            if backup.end_offset < ends.get(key, 0):
+                yield f"point {header.number} ends at {backup.end_offset}, committed is {ends[key]}"
+
+    def _restore(self, numbers: range) -> None:
+        self._is_restoring = True
+        try:
+            for number in numbers:
+                self._restored.append(restore_point(self.world, self._view, number))
+        except Exception as error:
+            self.violation(f"point {number} does not restore: {error!r}")
+        finally:
+            self._is_restoring = False
+
+    def why_not_current(self) -> str:
+        for machine, node in running(self.world.brokers):
+            if not machine.is_started or node.broker.backup.status.state is not State.OK:
+                return f"the backup of {machine} is {machine.is_started and node.broker.backup.status}"
+        latest = self._latest
+        assert latest is not None
+        return next(self._missing(latest, self._ends()), "") if latest.is_complete else f"{latest} is incomplete"
+
+    def _ends(self) -> dict[PartitionKey, int]:
+        return {key: commits.ends[-1] for key, commits in self._commits.items()}
+
+    def finish(self) -> None:
+        latest = self._latest
+        assert latest is not None
+        self._restore(range(latest.oldest, latest.number + 1))
+        batches = {key: commits.batches for key, commits in self._commits.items()}
+        for restored in self._restored:
+            header = restored.state.header
+            self.world.counts["restored points" if header.is_complete else "restored incomplete points"] += 1
+            for problem in (*self._not_one_instant(restored.state), *problems_of(self.world, restored, batches))[:3]:
+                self.violation(f"point {header.number}: {problem}")
+
+    def _not_one_instant(self, state: BackupState) -> Iterator[str]:
+        """No partition of a cut may have passed its end before another has reached its own."""
+        reached, passed = 0, self._moment + 1
+        for key, backup in state.partitions.items() if state.header.is_complete else ():
+            commits = self._commits[key]
+            if not backup.is_final:
+                reached = max(reached, commits.moments[bisect_left(commits.ends, backup.end_offset)])
+                passed = min([passed, *commits.moments[bisect_right(commits.ends, backup.end_offset) :][:1]])
+        if passed < reached:
+            yield f"it has commit number {reached} of the cluster, but not number {passed}"

@@ -1,0 +1,73 @@
+"""Planted bugs of the backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, Final
+from unittest.mock import patch
+
+from msgspec.structs import replace
+
+from broker.backup import writer
+from broker.backup.jobs import FindOldest
+from broker.replication.replica_manager import ReplicaManager
+from storage.backup.state import BackupState
+from tests.simulation.plan import BACKUP_PROPERTIES
+from tests.simulation.planting import Bug
+
+CHANGES: Final = {"properties": BACKUP_PROPERTIES, "transactors": 2, "faults": 5}
+
+
+def _no_pause() -> AbstractContextManager[Any]:
+    return patch.object(ReplicaManager, "pause_high_watermarks", lambda self: None)
+
+
+@contextmanager
+def _compacted_range_alone() -> Iterator[None]:
+    with (
+        patch("broker.backup.jobs.has_all_records", lambda *_: True),
+        patch("broker.backup.planning._needs_whole_log", lambda *_: False),
+        patch("broker.backup.coordinator.Coordinator._consolidation", _no_consolidation),
+        patch.dict("tests.simulation.world.DELETIONS_STAY_MS", {False: 500}),
+    ):
+        yield
+
+
+async def _no_consolidation(*_: Any) -> Any:
+    return {}, True
+
+
+def _expired_within_the_window() -> AbstractContextManager[Any]:
+    return patch.object(writer, "FindOldest", lambda latest, _: FindOldest(latest, latest.time_ms))
+
+
+def _live_objects_deleted() -> AbstractContextManager[Any]:
+    live_keys = BackupState.live_keys
+    return patch.object(BackupState, "live_keys", lambda state: live_keys(replace(state, partitions={})))
+
+
+def _epochs_not_raised() -> AbstractContextManager[Any]:
+    return patch("restore.planning.EPOCH_GAP", 1)
+
+
+BACKUP_BUGS: Final = (
+    Bug("cut-without-pause", "brokers report their offsets one after another", _no_pause, ("reset",), changes=CHANGES),
+    Bug(
+        "compacted-range-alone", "a range that compaction has thinned out is added to older ones",
+        _compacted_range_alone, ("store_outage",),
+        changes={**CHANGES, "transactors": 0, "producers": 0, "tables": 2, "keeps_deletions": False, "calm_s": 9.0},
+    ),
+    Bug(
+        "expired-within-the-window", "points expire as soon as a full one follows", _expired_within_the_window,
+        ("reset",), changes=CHANGES,
+    ),
+    Bug(
+        "live-objects-deleted", "expiry deletes old objects that retained points name", _live_objects_deleted,
+        ("reset",), changes=CHANGES,
+    ),
+    Bug(
+        "epochs-not-raised", "a restored cluster continues with the next leader epoch", _epochs_not_raised,
+        ("kill_leader",), changes=CHANGES,
+    ),
+)  # fmt: skip
