@@ -23,7 +23,11 @@ class HealthCheck(Check):
         world.is_under_load = False
         await self._until(lambda: self._why_not_read(world.consumers))
         await self._stop((*world.copiers, *world.workers))
+        for reader in world.rereaders:
+            reader.read_once_more()
+        await self._until(lambda: " ".join(each.name for each in world.rereaders if not each.has_restarted))
         await self._until(lambda: self._why_not_read(world.readers))
+        await self._until(world.tiering_check.why_not_settled)
         await self._until(world.topic_check.why_not_gone)
         await self._until(self.why_not_healthy)
         await self._stop((*world.readers, *world.table_readers))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from protocol.records.batch import iter_batches
 from protocol.records.record import Record
-from tests.simulation.check import Check, replicas_of, running, whole_log
+from tests.simulation.check import Check, replicas_of, running
 from tests.simulation.clients import TOPIC
 
 if TYPE_CHECKING:
@@ -48,5 +48,5 @@ def records_at_leaders(world: World, topic: str) -> Iterator[tuple[int, Record]]
     for _, node in running(world.brokers):
         for replica in replicas_of(node):
             if replica.state.is_leader and replica.topic_partition.topic == topic:
-                for batch in iter_batches(whole_log(replica.log)):
+                for batch in iter_batches(world.tiering_check.whole_log(replica.log)):
                     yield from ((replica.topic_partition.partition, record) for record in batch.records())

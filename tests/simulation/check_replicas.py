@@ -16,7 +16,7 @@ from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_
 from protocol.ids import TopicPartition, Uuid
 from storage.log import Log
 from storage.segment_replacement import SegmentReplacement
-from tests.simulation.check import Check, LogReader, replicas_of, running, whole_log
+from tests.simulation.check import Check, LogReader, replicas_of, running
 from tests.simulation.check_tables import COMPACTED
 
 if TYPE_CHECKING:
@@ -119,7 +119,7 @@ class ReplicaCheck(Check):
                 if replica.topic_partition.topic in (*COMPACTED, SHARE_STATE_TOPIC):
                     continue  # Each replica removes records at its own time.
                 of_partition = contents.setdefault(replica.topic_partition, {})
-                of_partition.setdefault(whole_log(replica.log), []).append(machine.id)
+                of_partition.setdefault(self.world.tiering_check.whole_log(replica.log), []).append(machine.id)
         for partition, found in contents.items():
             if len(found) != 1:
                 holders = {node: len(content) for content, nodes in found.items() for node in nodes}

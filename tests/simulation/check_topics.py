@@ -24,3 +24,5 @@ class TopicCheck(Check):
 
     def finish(self) -> None:
         self.world.counts["topics deleted"] = sum(each.deletions for each in self.world.recreators)
+        if expirations := sum(getattr(each, "expirations", 0) for each in self.world.recreators):
+            self.world.counts["topics with expired segments"] = expirations

@@ -24,7 +24,8 @@ from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRa
 from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from tests.simulation.clients import TOPIC, Client
 from tests.simulation.machine import Machine
-from tests.simulation.plan import BACKUP_FAULTS, ELECTION_FAULTS, LAST_REPLICA_FAULTS, Plan
+from tests.simulation.object_store import StoreFaults
+from tests.simulation.plan import BACKUP_FAULTS, ELECTION_FAULTS, LAST_REPLICA_FAULTS, STORE_FAULTS, Plan
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -48,7 +49,7 @@ HELP: Final = {
 """What brings about that of which there is not enough."""
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
-    *ELECTION_FAULTS, *BACKUP_FAULTS,
+    *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -96,8 +97,7 @@ class Faults:
         world = self._world
         self._is_over = True
         world.network.heal()
-        if world.backup_check is not None:
-            world.backup_check.store.end_faults()
+        world.store.end_faults()
         for machine in world.machines:
             machine.slowness.delay_s_max = machine.slowness.usual_s
             machine.disk.capacity_bytes = None
@@ -596,6 +596,11 @@ class Faults:
 
     def _machine(self, node_id: int) -> Machine:
         return next(machine for machine in self._world.machines if machine.id == node_id)
+
+    def _store_faults(self) -> str | None:
+        rates = [self._rng.choice((0.02, 0.1)) for _ in range(3)]
+        self._world.store.faults = StoreFaults(*rates, killed=0.01, latency_s=self._rng.choice((0.005, 0.05, 0.7)))
+        return str(self._world.store.faults)
 
     def _configure(self) -> str | None:
         name, value = self._rng.choice(

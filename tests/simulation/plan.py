@@ -53,6 +53,8 @@ class Plan:
     """Members of a share group, which takes the topic as a queue."""
     queue_settings: dict[str, str] = field(default_factory=dict)
     """The strict limit, the backoff and the delay of that group."""
+    is_tiered: bool = False
+    """Whether the topics of clients are tiered, with small segments and little local retention."""
     floor: dict[str, int] = field(default_factory=dict)
     """Faults go on until so much of each has happened, within reason."""
     kinds: tuple[str, ...] = ()
@@ -102,6 +104,11 @@ BACKUP_PROPERTIES: Final = {
 }
 BACKUP_FLOOR: Final = {"acknowledged": 100, "faults": 5, "leader changes": 1, "backup points": 8}
 BACKUP_FAULTS: Final = ("store_outage", "store_outage", "kill_store_process", "stop_all", "kill_first_broker") * 2
+TIERED: Final = range(5_000_000, 6_000_000)
+"""These seeds have tiered topics and a faulty object store. In turn they have transactions, a queue, the faults of
+operators, and topics that expire and are deleted."""
+STORE_PREFIX: Final = "simulated/tiered/"
+STORE_FAULTS: Final = ("store_faults", "store_faults", "store_outage", "store_outage", "kill_store_process")
 ELECTION_FAULTS: Final = (
     "move_back", "move_back", "reassign_freely", "reassign_freely", "cancel_reassignment", "change_min_isr",
     "replace_disk", "last_loses_disk", "unregister", "end_in_turn", "kill_leader", "isolate", "kill_controller",
@@ -126,6 +133,8 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
     if seed in BACKUPS:
         return _with_backup(seed, plan)
+    if seed in TIERED:
+        return _with_tiering(seed, plan)
     if seed in ELECTIONS:
         return _with_election_faults(seed, plan, rng)
     if seed not in FOCUSED and seed not in QUEUES:
@@ -172,6 +181,8 @@ def _draw_queue_settings(rng: random.Random) -> dict[str, str]:
 
 def _left_out(seed: int) -> tuple[str, ...]:
     """A share coordinator changes in the place of a transaction coordinator."""
+    if seed in TIERED:
+        return OF_TRANSACTIONS
     if seed in QUEUES:
         return "commits", "aborts", "fencings"
     return OF_TRANSACTIONS if seed in LIGHT or (seed in ELECTIONS and seed % 4) else ()
@@ -182,6 +193,23 @@ def counts_for(seed: int) -> dict[str, int]:
     if seed in BACKUPS:
         return BACKUP_FLOOR
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
+
+
+def _with_tiering(seed: int, plan: Plan) -> Plan:
+    floor = {name: least for name, least in plan.floor.items() if name not in OF_TRANSACTIONS}
+    plan = replace(
+        plan, transactors=0, copiers=0, tables=0, recreators=0, members=0, committers=0, keeps_deletions=True
+    )
+    plan = replace(plan, is_tiered=True, faults=7, calm_s=2.0, floor=floor, more_kinds=STORE_FAULTS * 2)
+    if seed % 4 == 0:
+        return replace(plan, transactors=2)
+    if seed % 4 == 1:
+        return replace(plan, workers=2)
+    if seed % 4 == 2:
+        plan = replace(plan, controllers=(1,), brokers=(2, 3, 4, 5), left_out=0, replication_factor=3, min_insync=2)
+        kinds = ("reassign", "reassign", "depose", "replace_disk", "move_back", "kill_leader", "crash_at_step")
+        return replace(plan, kinds=(*kinds, *STORE_FAULTS[1:], *(("move_directory",) * 2 * (plan.directories - 1))))
+    return replace(plan, recreators=1)
 
 
 def _with_election_faults(seed: int, plan: Plan, rng: random.Random) -> Plan:

@@ -32,6 +32,7 @@ from tests.simulation.planted_backups import BACKUP_BUGS
 from tests.simulation.planted_compaction import COMPACTION_BUGS
 from tests.simulation.planted_groups import GROUP_BUGS
 from tests.simulation.planted_queues import QUEUE_BUGS
+from tests.simulation.planted_tiering import TIERING_BUGS
 from tests.simulation.planted_transactions import TRANSACTION_BUGS
 from tests.simulation.planting import CUTS, POWER, Bug
 
@@ -283,5 +284,6 @@ PLANTED: Final = {
         *GROUP_BUGS,
         *QUEUE_BUGS,
         *BACKUP_BUGS,
+        *TIERING_BUGS,
     )
 }  # fmt: skip

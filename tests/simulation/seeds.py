@@ -5,16 +5,24 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import BACKUPS, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, draw_plan
+from tests.simulation.plan import BACKUPS, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, TIERED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
-    ELECTIONS[23], BACKUPS[0], BACKUPS[1],
+    ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have every fault and every size of a cluster."""
-FIXED: Final = (*range(1, 101), *FOCUSED[:30], *QUEUES[:30], *SCHEDULED[:30], *ELECTIONS[:60], *BACKUPS[:40])
+FIXED: Final = (
+    *range(1, 101),
+    *FOCUSED[:30],
+    *QUEUES[:30],
+    *SCHEDULED[:30],
+    *ELECTIONS[:60],
+    *BACKUPS[:40],
+    *TIERED[:20],
+)
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
@@ -88,6 +96,14 @@ CAUGHT_BY: Final = {
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
     "epochs-not-raised": 1,
+    "deleted-before-copy-finished": 1,
+    "failed-upload-finished": 1,
+    "failed-copies-stay": 1,
+    "late-writes-not-awaited": 1,
+    "deleted-topics-stay": 1,
+    "follower-forgets-epochs": 1,
+    "remote-aborts-forgotten": 1,
+    "remote-metadata-not-synced": 2,
 }
 """For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
 one: `python -m tests.simulation.search` tells to which."""

@@ -36,6 +36,7 @@ from tests.simulation.check_raft import RaftCheck
 from tests.simulation.check_records import RecordCheck
 from tests.simulation.check_replicas import ReplicaCheck
 from tests.simulation.check_tables import TableCheck
+from tests.simulation.check_tiering import TieringCheck
 from tests.simulation.check_topics import TopicCheck
 from tests.simulation.check_transactional import CopyCheck, TransactionCheck
 from tests.simulation.clients import TOPIC, Client, Consumer, PipeliningProducer, Producer
@@ -48,13 +49,15 @@ from tests.simulation.loop import Stuck, VirtualLoop
 from tests.simulation.machine import DrawnRandom, Machine
 from tests.simulation.members import Member
 from tests.simulation.network import Network
-from tests.simulation.plan import FOCUSED, Plan, counts_for, plan_of
+from tests.simulation.object_store import LATE_S, SimulatedStore
+from tests.simulation.plan import FOCUSED, STORE_PREFIX, Plan, counts_for, plan_of
 from tests.simulation.queue_history import QueueHistory
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
 from tests.simulation.stable_reads import StableReader
 from tests.simulation.table_history import TableHistory
 from tests.simulation.tables import TABLE, TABLE_PARTITIONS, TableLineage, TableReader
+from tests.simulation.tiered_clients import ExpiringRecreator, LateStableReader, Rereader
 from tests.simulation.transaction_recorder import Recorder
 from tests.simulation.transactors import LEDGER, TransactorLineage
 from tests.simulation.workers import DEAD_LETTERS, LOCK_S, QUEUE, QUEUE_PROPERTIES, Worker, settings_request
@@ -95,6 +98,19 @@ PROPERTIES: Final = {
     "metadata.log.max.record.bytes.between.snapshots": "6000",
     "metadata.log.segment.bytes": "8388608",
 }
+
+TIERING: Final = {
+    "barnabas.tiered.url": f"s3://{STORE_PREFIX}",
+    "barnabas.tiered.failed.copy.delete.delay.ms": str(int(LATE_S + 6) * 1000),
+    "remote.log.manager.task.interval.ms": "500",
+    "log.retention.check.interval.ms": "700",
+    "log.initial.task.delay.ms": "0",
+    "rlmm.config.remote.log.metadata.topic.num.partitions": "2",
+    "rsm.config.fetch.chunk.cache.size": "32768",
+}
+"""The delay covers late writes, and clocks that differ."""
+TIERED_TOPIC: Final = {"remote.storage.enable": "true", "local.retention.bytes": "1"}
+TIERED_SEGMENT_BYTES: Final = {TOPIC: 8192, LEDGER: 1024}
 
 CLEANING: Final = {
     "log.cleaner.backoff.ms": "300",
@@ -138,6 +154,7 @@ class World:
         self.network = Network(self.loop, random.Random(seed + 1))
         self.loop.network = self.network
         self.loop.steps_max = STEPS_MAX
+        self.store = SimulatedStore(self.loop, random.Random(seed + 2), self.counts)
         self.register = Register(self.trace, self.say)
         self.partitions = _partitions(self.plan)
         """How many the topics have that are there to stay."""
@@ -145,6 +162,7 @@ class World:
         self.clients: list[Client] = []
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
+        self.rereaders: list[Rereader] = []
         self.committers: list[Committer] = []
         self.members: list[GroupMember] = []
         self.recreators: list[Recreator] = []
@@ -173,7 +191,9 @@ class World:
         self.replica_check = ReplicaCheck(self)
         self.topic_check = TopicCheck(self)
         self.queue_check = QueueCheck(self)
+        self.tiering_check = TieringCheck(self)
         self.checks: list[Check] = [
+            self.tiering_check,
             self.raft_check,
             self.replica_check,
             ImageCheck(self),
@@ -191,6 +211,7 @@ class World:
         self.backup_check = BackupCheck(self) if self.plan.has_backup else None
         if self.backup_check is not None:
             self.checks.append(self.backup_check)
+            self.store = self.backup_check.store
         self.health = HealthCheck(self)
         self.faults = Faults(self)
         self.loop.set_exception_handler(self._on_loop_error)
@@ -252,6 +273,7 @@ class World:
             stack.enter_context(self.queue_check.listening())
             if self.backup_check is not None:
                 stack.enter_context(self.backup_check.listening())
+            stack.enter_context(self.tiering_check.listening())
             yield
 
     async def _main(self) -> None:
@@ -314,18 +336,26 @@ class World:
                 "default.replication.factor": str(plan.replication_factor),
                 **(CLEANING if plan.tables else {}),
                 **(self._queue_properties() if plan.workers else {}),
+                **(self._tiering_properties() if plan.is_tiered else {}),
                 **plan.properties,
             }
             rng = random.Random(self.rng.randrange(1 << 60))
             machine = Machine(self.loop, self.network, node, properties, rng, self.violation)
             machine.rate = 1 + self.rng.uniform(-plan.drift, plan.drift)
-            if self.backup_check is not None:
-                machine.store = self.backup_check.store
+            machine.store = self.store
             self.machines.append(machine)
             is_left_out = node in plan.controllers[len(plan.controllers) - plan.left_out :]
             is_told = node in plan.controllers and not is_left_out
             levels = {ELIGIBLE_LEADER_REPLICAS_VERSION: int(plan.has_eligible_leaders)}
             machine.format(CLUSTER_ID, levels, initial if is_told else None, is_left_out=is_left_out)
+
+    def _tiering_properties(self) -> dict[str, str]:
+        return {
+            **TIERING,
+            "rlmm.config.remote.log.metadata.topic.replication.factor": str(self.plan.replication_factor),
+            "rlmm.config.remote.log.metadata.topic.min.isr": str(self.plan.min_insync),
+            "follower.fetch.last.tiered.offset.enable": str(self.seed % 8 < 4).lower(),
+        }
 
     def _queue_properties(self) -> dict[str, str]:
         return {
@@ -347,7 +377,7 @@ class World:
 
     @property
     def readers(self) -> tuple[Consumer | StableReader, ...]:
-        return (*self.consumers, *self.ledger_readers, *self.copy_readers)
+        return (*self.consumers, *self.rereaders, *self.ledger_readers, *self.copy_readers)
 
     @property
     def writers(self) -> tuple[Client, ...]:
@@ -400,6 +430,8 @@ class World:
             await admin.pause(0.5)
 
     def _own_configs(self, topic: str) -> dict[str, str]:
+        if self.plan.is_tiered and topic in TIERED_SEGMENT_BYTES:
+            return {**TIERED_TOPIC, "internal.segment.bytes": str(TIERED_SEGMENT_BYTES[topic])}
         if topic == DEAD_LETTERS:
             return {"errors.deadletterqueue.group.enable": "true"}
         if topic != TABLE:
@@ -439,6 +471,9 @@ class World:
                 self.client(f"worker{number}", Worker, group=QUEUE, history=self.queue_history, **common)
             )
         configs = {key: value for key, value in plan.topic_configs.items() if key == "flush.messages"}
+        if plan.is_tiered:
+            self.rereaders.append(self.client("rereader", Rereader, **common))
+            recreator, configs = ExpiringRecreator, {**configs, **TIERED_TOPIC}
         replicas = {"replication_factor": plan.replication_factor, "configs": configs}
         for number in range(plan.recreators):
             self.recreators.append(self.client(f"recreator{number}", recreator, register=self.register, **replicas))
@@ -460,6 +495,8 @@ class World:
         if plan.transactors:
             options = {"topic": LEDGER, "partitions": LEDGER_PARTITIONS}
             self.ledger_readers.append(self.client("ledger-reader", StableReader, **options))
+            if plan.is_tiered:
+                self.ledger_readers.append(self.client("late-ledger-reader", LateStableReader, **options))
         for number in range(plan.copiers):
             options = {"counts": self.counts, "partitions": plan.partitions}
             self.copiers.append(self.client(f"copier{number}", CopierLineage, **options))
