@@ -14,6 +14,7 @@ QUICK = (
     "registry/*",
     "released/*",
     "rest/*",
+    "restore/*",
     "scenarios/*",
     "sql/*",
     "testing/*",
