@@ -185,7 +185,7 @@ def _next_steps(options: argparse.Namespace, configs: Sequence[NodeConfig], plan
     words += [] if options.data is None else ["--data", str(options.data)]
     words += [] if options.processes is None else ["--processes", str(options.processes)]
     url = "" if options.read_only else options.fork or options.url
-    if configs[0].original.get("barnabas.backup.url", "") != url:
+    if (configs[0].barnabas_backup_url or "") != url:
         words += ["--override", f"barnabas.backup.url={url}"]
     # Overrides are not repeated, because they may be secrets.
     return [*lines, f"Start it with{' your --override options and' * bool(options.override)}: {shlex.join(words)}"]
