@@ -29,7 +29,7 @@ from storage.files import Files
 from storage.log import Log
 from storage.log_config import UNLIMITED, LogConfig
 from storage.log_setup import topic_id_path
-from storage.segment import LOG
+from storage.segment import INDEX, LOG, TIME_INDEX
 from storage.segment import file_name as segment_file_name
 
 _RECORDS_PER_BATCH: Final = 100
@@ -57,7 +57,8 @@ def build_log(
     epochs and producers of the part in remote storage.
     """
     _keep_only_downloads(files, directory, layout.end_offset)
-    for name, content in {**seed_files, segment_file_name(layout.end_offset, LOG): b""}.items():
+    last_segment = {segment_file_name(layout.end_offset, suffix): b"" for suffix in (LOG, INDEX, TIME_INDEX)}
+    for name, content in {**seed_files, **last_segment}.items():
         files.write_bytes(f"{directory}/{name}", content, sync=bool(content))
     files.write_bytes(topic_id_path(directory), encode_partition_metadata(layout.name.topic_id), sync=True)
     log = Log.open(

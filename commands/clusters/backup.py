@@ -138,9 +138,12 @@ def _status(options: argparse.Namespace) -> int:
 def _status_of_cluster(options: argparse.Namespace) -> int:
     from client.configs import BROKER, Resource, describe_configs
 
+    configs = []
     with client_of(options) as client:
-        described = describe_configs(client, [Resource(BROKER, str(each)) for each in client.view().nodes])
-    status = backup_status({each.name: each.value or "" for each in entries} for entries in described.values())
+        for broker_id in client.view().nodes:
+            resource = Resource(BROKER, str(broker_id))
+            configs.append({each.name: each.value or "" for each in describe_configs(client, [resource])[resource]})
+    status = backup_status(configs)
     if status is None:
         raise ClientError("This cluster makes no backup: set barnabas.backup.url on its brokers")
     row = {

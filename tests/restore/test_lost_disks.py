@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import time
 from contextlib import ExitStack
@@ -154,7 +155,10 @@ def check_on_kafka(cluster, bank, expected):
     assert bank.check() == expected
     assert produce(cluster.bootstrap, TRANSFERS, [b"0 0"], {"enable.idempotence": True})
     for node in cluster.nodes.values():
-        assert " ERROR " not in node.log_since_start()
+        # Kafka also logs errors for requests that race with its first election.
+        assert not re.findall(
+            r".* (?:ERROR|WARN) \S*(?:storage|kafka\.log|coordinator|image)\S* .*", node.log_since_start()
+        )
 
 
 def test_one_node_and_a_folder(tmp_path, capsys):

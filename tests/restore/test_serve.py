@@ -1,0 +1,26 @@
+"""`barnabas serve` with empty directories and a backup."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+
+from tests.support.librdkafka import create_topic, produce, read_all
+from tests.support.node import NodeFailed, running_node
+
+
+def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_path):
+    (tmp_path / "backup").mkdir()
+    with running_node(tmp_path, {"barnabas.backup.url": f"file://{tmp_path}/backup"}) as node:
+        create_topic(node.bootstrap, "orders")
+        produce(node.bootstrap, "orders", [b"the last one"])
+        assert node.stop() == 0
+        shutil.rmtree(node.data)
+        node.start()
+        assert [each.value for each in read_all(node.bootstrap, "orders")] == [b"the last one"]
+        node.kill()
+        shutil.rmtree(node.data)
+        with pytest.raises(NodeFailed, match=r"cannot start: .*restore --force.*--fork"):
+            node.start()
+        assert not node.data.exists()
