@@ -12,6 +12,7 @@ PACKAGES := admin barnabas broker client commands config fsck gateway protocol r
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
+.PHONY: tiering-kafka bench-tiering
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz
 
 help:
@@ -153,6 +154,12 @@ soak-transactions: setup
 
 ecosystem: setup
 	$(BIN)/python -m tests.ecosystem $(ECOSYSTEM)
+
+tiering-kafka: setup
+	$(BIN)/pytest -n 0 tests/tiering/with_kafka.py
+
+bench-tiering: setup
+	$(BIN)/python -m bench.tiering $(TIERING)
 
 kerberos: setup
 	$(BIN)/pip install --quiet -e '.[gssapi]'

@@ -40,6 +40,7 @@ from config.definition import (
 )
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
+from config.tiered_storage import find_plugin_key
 
 _MS_PER_HOUR = 60 * 60 * 1000
 _MS_PER_MINUTE = 60 * 1000
@@ -378,7 +379,8 @@ def broker_synonyms(name: str) -> list[str]:
 
 def _broker_key(name: str) -> ConfigKey:
     key = find_broker_key(name)
-    if key is None:
+    # As in Kafka, the values of a plug-in's keys are never shown.
+    if key is None or find_plugin_key(name) is not None:
         return ConfigKey(name, Type.UNKNOWN, None, "", "MEDIUM", UpdateMode.READ_ONLY, False, Effect.NONE, "", "")
     return key._replace(name=name)
 

@@ -202,10 +202,11 @@ def refusal(config: NodeConfig) -> str | None:
     if not is_requested(config):
         return None
     plugin = config.remote_log_storage_manager_class_name
-    if not config.barnabas_tiered_url and plugin != AIVEN_PLUGIN:
+    # A controller only validates the settings of topics, and needs no store.
+    if config.is_broker and not config.barnabas_tiered_url and plugin != AIVEN_PLUGIN:
         cause = f"{plugin} is not supported" if plugin else "no store is configured"
         return f"{cause}: nothing would be copied. Set {TIERED_URL}, or use the settings of {AIVEN_PLUGIN}"
-    if config.remote_log_metadata_manager_class_name != _TOPIC_BASED_METADATA:
+    if config.is_broker and config.remote_log_metadata_manager_class_name != _TOPIC_BASED_METADATA:
         return "Java classes are not loaded: the segments that remote.log.metadata.manager.class.name knows are missing"
     return "nothing is copied to remote storage" if SYSTEM_ENABLE in config.insecure_ignore else None
 

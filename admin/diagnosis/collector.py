@@ -43,11 +43,13 @@ from client.groups import SHARE, list_all_groups
 from client.log_dirs import describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.settings import Settings
+from client.tiered_storage import tiered_partitions_of
 from client.topics import INTERNAL, describe_topics
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.tiering_status import STORE_ERROR_KEY
 
 RETRY_TIMEOUT_S: Final = 8.0
 """How long a part is retried after a retriable error."""
@@ -61,6 +63,7 @@ CONFIGS: Final = frozenset(
         "min.insync.replicas",
         "metrics.port",
         "metrics.host",
+        STORE_ERROR_KEY,
         "barnabas.backup.interval.ms",
         *STATUS_KEYS,
     }
@@ -88,7 +91,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 15
+    STEPS: Final = 16
 
     def run(self) -> Snapshot:
         snapshot = self.snapshot
@@ -107,6 +110,7 @@ class SnapshotCollector:
                 ("settings of brokers", self._ask_configs),
                 ("log directories", self._ask_log_dirs),
                 ("logs", self._ask_logs),
+                ("tiered storage", self._ask_tiering),
                 ("quorum", self._ask_quorum),
                 ("settings of topics", self._ask_min_isr),
                 ("partitions without a leader", self._ask_eligible_leaders),
@@ -201,6 +205,11 @@ class SnapshotCollector:
                 self.snapshot.unusable_logs += [
                     UnusableLog(leader=broker.id, partition=str(each)) for each in unusable_logs(client, broker.id, led)
                 ]
+
+    def _ask_tiering(self, client: Client) -> None:
+        for broker in reachable(self.snapshot):
+            if STORE_ERROR_KEY in broker.configs:
+                broker.tiered_with_lag = [each for each in tiered_partitions_of(client, broker.id) if each.lag_bytes]
 
     def _ask_quorum(self, client: Client) -> None:
         def attempt() -> None:

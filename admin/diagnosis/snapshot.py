@@ -11,6 +11,8 @@ from typing import Final
 
 import msgspec
 
+from protocol.tiering_status import TieredPartition
+
 FORMAT: Final = 1
 
 
@@ -99,6 +101,8 @@ class Broker(Struct):
     default_keys: list[str] = []
     """The keys of `configs` that are not set."""
     log_dirs: list[LogDir] = []
+    tiered_with_lag: list[TieredPartition] = []
+    """The tiered partitions that it leads and that have segments to copy."""
 
 
 class Partition(Struct):

@@ -11,6 +11,7 @@ from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
     from broker.replication.replica import Replica
+    from protocol.tiering_status import TieredPartition
 
 
 class RemoteRecords(NamedTuple):
@@ -71,7 +72,20 @@ class RemoteFetches(Protocol):
         ...
 
 
+class RemoteStatus(Protocol):
+    @property
+    def store_error(self) -> str:
+        """Why the store cannot be used, or empty."""
+        ...
+
+    def describe(self, replica: Replica) -> TieredPartition | None:
+        """Returns None unless the replica is the leader of a tiered partition."""
+        ...
+
+
 class RemoteTier(Protocol):
+    @property
+    def status(self) -> RemoteStatus: ...
     @property
     def reader(self) -> RemoteReader: ...
     @property

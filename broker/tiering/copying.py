@@ -80,6 +80,8 @@ class SegmentCopier:
         self.queue = WorkQueue(
             "a copy to remote storage", self._step, lambda: context.config.remote_log_manager_copier_thread_pool_size
         )
+        self.last_errors: dict[Replica, str] = {}
+        """Why the latest attempt failed. `TieringStatus` shows and prunes it."""
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._producers: dict[Replica, KnownProducers] = {}
         """Only for replicas that are in the queue after a successful copy."""
@@ -116,6 +118,7 @@ class SegmentCopier:
     def _report(self, replica: Replica, error: Exception) -> None:
         name = replica.topic_partition
         self._context.counters[name.topic].copy_errors += 1
+        self.last_errors[replica] = str(error) or repr(error)
         if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
             is_expected = isinstance(error, StoreError | ApiError | StorageError | OSError)
             message = "Error occurred while copying log segments of partition %s, which stay on the local disk: %s"
@@ -140,6 +143,7 @@ class SegmentCopier:
         if replica.log is not log or log.truncations != truncations:
             return False  # The file may have changed while it was read.
         await self._finish(replace(remote, custom_metadata=custom_metadata))
+        self.last_errors.pop(replica, None)
         counters.copy_bytes += remote.size
         message = "%s: Copied %020d.log to remote storage with segment-id %s"
         logger.info(message, replica.topic_partition, segment.base_offset, uuid_to_string(remote.id))

@@ -25,6 +25,7 @@ from broker.tiering.fetches import PendingFetches
 from broker.tiering.follower_start import FollowerStarts
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.reading import RemoteLogReader
+from broker.tiering.status import TieringStatus
 from broker.tiering.storage_manager import RemoteStorageManager
 from storage.log import RemotePrefix
 from storage.remote.segment_metadata import SegmentEvent, SegmentState
@@ -44,6 +45,7 @@ class RemoteLogManager:
         self.storage = storage
         self.metadata = MetadataTopic(context, self._on_remote_change)
         self.copier = SegmentCopier(context, self.metadata, storage)
+        self.status = TieringStatus(context, self.metadata, self.copier, storage)
         self.deleter = SegmentDeleter(context, self.metadata, storage)
         self.reader = RemoteLogReader(context, self.metadata, storage)
         self.fetches = PendingFetches(context, self.reader)
@@ -119,6 +121,7 @@ class RemoteLogManager:
         context = self.context
         slicer = TimeSlicer(context.clock)
         tiered = [replica for replica in context.replicas if replica.log.config.is_tiered]
+        self.status.forget_stopped()
         if tiered and not self.metadata.exists and self.guards.may_write():
             await self.metadata.create()
         for replica in tiered:
@@ -127,6 +130,7 @@ class RemoteLogManager:
                 if replica.state.is_leader:
                     await self._skip_deleted_offsets(replica)
                 self.copier.schedule(replica)
+                self.status.observe(replica)
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)

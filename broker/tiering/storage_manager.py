@@ -63,6 +63,7 @@ class RemoteStorageManager:
             settings.index_cache, environment.clock, lambda index: index.size + _INDEX_OVERHEAD_BYTES
         )
         self._check: asyncio.Task[None] | None = None
+        self._check_now = asyncio.Event()
         self._is_checking_enabled = False
         self._may_write = True
 
@@ -86,6 +87,8 @@ class RemoteStorageManager:
             name, segment.size, indexes, manifest_fields(segment), settings.format, settings.upload_bytes_per_second
         )
         stored_bytes = await self._run(job, Lane.COPY, (file,))
+        if self.last_error is not None:
+            self._check_now.set()
         return encode_custom_metadata(settings.custom_metadata_fields, stored_bytes, settings.location.prefix, name)
 
     async def delete_segment(self, segment: RemoteSegment) -> None:
@@ -160,7 +163,10 @@ class RemoteStorageManager:
         settings, is_first = self.settings, not delay_s
         job = CheckStore(f".barnabas-check-{settings.node_id}", settings.key_pairs, self._may_write)
         while True:
-            await asyncio.sleep(delay_s)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(delay_s):
+                    await self._check_now.wait()
+            self._check_now.clear()
             try:
                 await self._run(job, Lane.CONTROL)
             except StoreError as error:

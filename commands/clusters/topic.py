@@ -123,17 +123,26 @@ _PARTITIONS = (
     Column("end_offset", is_number=True),
     Column("bytes", "size", is_number=True, text=size_text),
 )
+_TIERED_FACTS = (
+    *_FACTS[:-1],
+    Column("bytes", "local size", text=size_text),
+    Column("remote_bytes", "remote size", text=size_text),
+)
+_TIERED_PARTITIONS = (
+    *_PARTITIONS[:-2],
+    Column("local_start_offset", "local start", is_number=True),
+    _PARTITIONS[-2],
+    Column("bytes", "local size", is_number=True, text=size_text),
+    Column("remote_bytes", "remote size", is_number=True, text=size_text),
+)
 
 
 def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
-        topics = describe_topics(client, _find_topics(client, options.names))
-        show_details(
-            _topic_rows(client, topics),
-            _FACTS,
-            {"settings": ENTRY_COLUMNS, "partitions": _PARTITIONS},
-            output_format(options),
-        )
+        rows = list(_topic_rows(client, describe_topics(client, _find_topics(client, options.names))))
+    is_tiered = any("remote_bytes" in row for row in rows)
+    facts, partitions = (_TIERED_FACTS, _TIERED_PARTITIONS) if is_tiered else (_FACTS, _PARTITIONS)
+    show_details(rows, facts, {"settings": ENTRY_COLUMNS, "partitions": partitions}, output_format(options))
     return OK
 
 
@@ -141,6 +150,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     from client.configs import DEFAULT, TOPIC, Resource, describe_configs
     from client.log_dirs import leader_sizes
     from client.offsets import EARLIEST, LATEST, list_offsets
+    from client.tiered_storage import tiered_partitions
 
     partitions = [TopicPartition(topic.name, each.number) for topic in topics for each in topic.partitions]
     first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
@@ -149,6 +159,22 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
         client, {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
     )
     configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
+    tiered_topics = {
+        resource.name
+        for resource, entries in configs.items()
+        if any(each.name == "remote.storage.enable" and each.value == "true" for each in entries)
+    }
+    tiered = tiered_partitions(
+        client, (each.leader for topic in topics if topic.name in tiered_topics for each in topic.partitions)
+    )
+
+    def remote_fields(key: TopicPartition) -> Row:
+        found = tiered.get(key)
+        return {"local_start_offset": found and found.local_start_offset, "remote_bytes": found and found.remote_bytes}
+
+    def remote_total(keys: Collection[TopicPartition]) -> Row:
+        known = [size for key in keys if key in tiered and (size := tiered[key].remote_bytes) is not None]
+        return {"remote_bytes": sum(known) if len(known) == len(keys) else None}
 
     def partition_row(topic: str, each: Partition) -> Row:
         key = TopicPartition(topic, each.number)
@@ -160,6 +186,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
             "start_offset": first[key].offset if key in first else None,
             "end_offset": end[key].offset if key in end else None,
             "bytes": sizes.get(key),
+            **(remote_fields(key) if topic in tiered_topics else {}),
         }
 
     for topic in topics:
@@ -170,6 +197,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
             "id": None if topic.id == ZERO_UUID else uuid_to_string(topic.id),
             "records": sum(end[key].offset - first[key].offset for key in keys if key in first and key in end),
             "bytes": sum(sizes.get(key, 0) for key in keys),
+            **(remote_total(keys) if topic.name in tiered_topics else {}),
             "settings": entry_rows(own),
             "partitions": [partition_row(topic.name, each) for each in topic.partitions],
         }

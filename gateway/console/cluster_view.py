@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
@@ -24,6 +24,8 @@ class TopicRow(NamedTuple):
     records_per_s: float
     trouble: str
     """A short description of its partitions' problem, if any."""
+    remote_size: int | None = None
+    """None unless the topic is tiered, and the brokers report this for all partitions."""
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,8 @@ class ClusterView:
     points: tuple[Point, ...] = ()
     has_rates: bool = True
     """False for the first poll, because a rate needs two."""
+    remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
+    """The bytes of each tiered partition in remote storage."""
 
     @cached_property
     def topics(self) -> Mapping[str, Topic]:
@@ -70,6 +74,7 @@ class ClusterView:
             _sum(map(self.sizes.get, partitions)),
             self._speeds.get(topic.name, 0.0),
             _trouble(topic),
+            _sum(map(self.remote_sizes.get, partitions)) if self.remote_sizes else None,
         )
 
     def records_in(self, partition: TopicPartition) -> int | None:

@@ -19,10 +19,12 @@ from client.client import Client
 from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
+from client.tiered_storage import tiered_partitions
 from client.topics import INTERNAL
 from gateway.console.cluster_view import ClusterView
 from gateway.console.history import Point, append_sample
 from protocol.ids import TopicPartition
+from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
@@ -111,6 +113,7 @@ class _Sampler:
         self._before: OffsetSample | None = None
         self._starts: dict[TopicPartition, int] = {}
         self._sizes: dict[TopicPartition, int] = {}
+        self._remote_sizes: dict[TopicPartition, int] = {}
         self._topics: list[Topic] | None = None
         self.points = points
 
@@ -135,7 +138,7 @@ class _Sampler:
             brokers=snapshot.brokers,
             topics=snapshot.topics,
         )
-        return ClusterView(kept, look, found, self._starts, self._sizes, self.points, has_rates)
+        return ClusterView(kept, look, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes)
 
     def _fetch_log_sizes(self, snapshot: Snapshot, look: OffsetSample) -> None:
         starts: dict[TopicPartition, int] = {}
@@ -156,3 +159,6 @@ class _Sampler:
             if each.leader not in look.silent
         }
         self._sizes = leader_sizes(self._client, leaders, asks_for_all=True)
+        has_tiering = any(topic.name == REMOTE_LOG_METADATA_TOPIC for topic in snapshot.topics)
+        tiered = tiered_partitions(self._client, leaders.values() if has_tiering else ())
+        self._remote_sizes = {key: each.remote_bytes for key, each in tiered.items() if each.remote_bytes is not None}

@@ -111,5 +111,5 @@ def _check_endpoint(endpoint: str) -> None:
         is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except ValueError:
         is_valid = False
-    if not is_valid or "@" in endpoint or not endpoint.isascii() or any(each <= " " for each in endpoint):
+    if not is_valid or not endpoint.isascii() or any(each <= " " or each in "@?#" for each in endpoint):
         raise InvalidLocationError("the endpoint must be a URL such as https://host or http://host:9000")

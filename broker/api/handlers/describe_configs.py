@@ -8,9 +8,13 @@ Sensitive values are omitted. A broker describes only itself, so clients must as
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+import msgspec
+
 from broker.api.handlers import broker_loggers
 from broker.api.handlers.config_changes import check_own_id
-from broker.api.handlers.context import AnyContext, HandlerResult
+from broker.api.handlers.context import AnyContext, HandlerResult, NodeServices
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import ConfigResource, ResourceType
@@ -20,7 +24,11 @@ from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
+from protocol.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY
 from protocol.topic_names import topic_name_problem
+
+if TYPE_CHECKING:
+    from broker.replication.remote_tier import RemoteTier
 
 Resource = DescribeConfigsRequest.DescribeConfigsResource
 Result = DescribeConfigsResponse.DescribeConfigsResult
@@ -28,11 +36,14 @@ Config = DescribeConfigsResponse.DescribeConfigsResourceResult
 Synonym = DescribeConfigsResponse.DescribeConfigsSynonym
 
 RESOURCES_AT_ONCE = 32
+REPLICAS_AT_ONCE = 128
 
 
 def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResult:
     if len(request.resources) > RESOURCES_AT_ONCE:
         return _handle_slowly(request, context)
+    if [each.configuration_keys for each in request.resources] == [[PARTITIONS_KEY]] and _remote_tier(context):
+        return _handle_tiered_partitions(request, context)
     return DescribeConfigsResponse(results=[_result(resource, request, context) for resource in request.resources])
 
 
@@ -43,6 +54,32 @@ async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -
         results = [_result(resource, request, context) for resource in resources]
         await response.add(DescribeConfigsResponse(results=results), len(results))
     return response.encoded()
+
+
+async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
+    """Adds a result for each slice of the replicas, unless the request is refused or is not about this broker."""
+    [resource], tier = request.resources, _remote_tier(context)
+    assert tier is not None and isinstance(context.node, NodeServices)
+    response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
+    result = _result(resource, request, context)
+    await response.add(DescribeConfigsResponse(results=[result]), 1)
+    if not result.error_code and _is_one_broker(resource):
+        for replicas in slices(list(context.node.replicas), REPLICAS_AT_ONCE):
+            result.configs = [
+                _status_entry(f"{PARTITIONS_KEY}.{each.topic}-{each.partition}", msgspec.json.encode(each).decode())
+                for each in map(tier.status.describe, replicas)
+                if each is not None
+            ]
+            await response.add(DescribeConfigsResponse(results=[result]), 1)
+    return response.encoded()
+
+
+def _remote_tier(context: AnyContext) -> RemoteTier | None:
+    return context.node.replicas.remote_tier if isinstance(context.node, NodeServices) else None
+
+
+def _is_one_broker(resource: Resource) -> bool:
+    return resource.resource_type == ResourceType.BROKER and bool(resource.resource_name)
 
 
 def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyContext) -> Result:
@@ -57,7 +94,7 @@ def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyCon
         else:
             entries = _entries(resource, context)
             result.configs = [_config(entry, request) for entry in entries]
-            if resource.resource_type == ResourceType.BROKER and resource.resource_name:
+            if _is_one_broker(resource):
                 result.configs += _status(resource, context)
     except ApiError as error:
         result.error_code = error.code
@@ -107,14 +144,20 @@ def _config(entry: ConfigEntry, request: DescribeConfigsRequest) -> Config:
 
 
 def _status(resource: Resource, context: AnyContext) -> list[Config]:
-    """Returns the state of the backup as read-only entries, which any Kafka client can read."""
+    """Returns the state of the backup and of tiered storage as read-only entries, which any Kafka client can read."""
     backup = context.node.backup
     entries = backup.status.as_entries() if backup is not None and backup.is_started else {}
+    if (tier := _remote_tier(context)) is not None:
+        entries = {**entries, STORE_ERROR_KEY: tier.status.store_error}
     return [
-        Config(name=name, value=value, read_only=True, config_source=ConfigSource.DEFAULT, config_type=Type.STRING)
+        _status_entry(name, value)
         for name, value in entries.items()
         if not resource.configuration_keys or name in resource.configuration_keys
     ]
+
+
+def _status_entry(name: str, value: str) -> Config:
+    return Config(name=name, value=value, read_only=True, config_source=ConfigSource.DEFAULT, config_type=Type.STRING)
 
 
 def _synonyms(entry: ConfigEntry) -> list[Synonym]:

@@ -27,6 +27,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
 )
 from client.advice import advising_for
+from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
 from tests.support.cluster_snapshots import from_json, to_json
 from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, SECOND, broker, healthy, probe, topic
 
@@ -157,6 +158,19 @@ def group(**fields: object) -> Break:
     return lambda snapshot: snapshot.groups.append(Group(id="readers", **fields))  # type: ignore[arg-type]
 
 
+def tiering(errors: dict[int, str], stalled_ms: int = 0) -> Break:
+    def change(snapshot: Snapshot) -> None:
+        for each in snapshot.brokers:
+            each.configs["metrics.port"] = "9404"
+        for number, error in errors.items():
+            at(snapshot, number).configs[STORE_ERROR_KEY] = error
+        at(snapshot, 1).tiered_with_lag = [
+            TieredPartition(topic="orders", partition=0, local_start_offset=0, lag_bytes=GB, stalled_ms=stalled_ms)
+        ]
+
+    return change
+
+
 BROKEN: Final[dict[str, Break]] = {
     "bootstrap-unknown-name": bootstrap_fails(Outcome.UNKNOWN_NAME),
     "bootstrap-refused": bootstrap_fails(Outcome.REFUSED),
@@ -195,6 +209,9 @@ BROKEN: Final[dict[str, Break]] = {
     "log-not-compacted": lambda snapshot: snapshot.uncleanable.append(
         Uncleanable(of="broker 2", partition="users-0", why="the checksum of the batch is wrong")
     ),
+    "tiered-store-unusable": tiering({1: "the bucket b does not exist", 2: "", 3: ""}, stalled_ms=DAY),
+    "tiered-storage-on-some-brokers": tiering({1: "", 2: ""}),
+    "tiered-copy-stalled": tiering({1: "", 2: "", 3: ""}, stalled_ms=DAY),
     "clocks-differ": lambda snapshot: snapshot.clocks.append(Clock(of="broker 2", ahead_ms=-90_000, precision_ms=5)),
     "transaction-hangs": open_transaction(state="CompleteAbort"),
     "transaction-overdue": open_transaction(started_ms=NOW_MS - 600 * SECOND),
@@ -235,6 +252,7 @@ def test_a_mistake_is_found_and_no_other(kind: str) -> None:
         group(generations=9, minutes=10.0),
         group(states=["PreparingRebalance", "Stable"], seconds=0.5),
         disk(55 * GB),
+        tiering({1: "", 2: "", 3: ""}, stalled_ms=60 * SECOND),
         lambda snapshot: snapshot.clocks.append(Clock(of="broker 1", ahead_ms=9_000, precision_ms=8_000)),
         lambda snapshot: snapshot.topics.append(topic("new", 1)),
     ],

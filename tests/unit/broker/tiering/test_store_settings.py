@@ -104,6 +104,16 @@ def test_tiering_can_be_switched_off():
     assert warnings == [f"{SYSTEM_ENABLE} is ignored as asked; nothing is copied to remote storage"]
 
 
+def test_a_controller_needs_no_store():
+    quorum = [
+        "controller.quorum.voters=1@127.0.0.1:9093",
+        "controller.listener.names=C",
+        "listeners=C://127.0.0.1:9093",
+    ]
+    overrides = ["process.roles=controller", "node.id=1", *quorum, f"{SYSTEM_ENABLE}=true"]
+    assert load_node_config(overrides=overrides).config.is_tiering_enabled
+
+
 def test_typos_and_tuning_keys_are_reported():
     overrides = [URL, "rsm.config.encryption.enable=true", "rsm.config.storage.s3.multipart.upload.part.size=1"]
     typo, tuning = load_node_config(overrides=overrides).warnings

@@ -1,0 +1,76 @@
+"""Checks tiered storage: whether the brokers can use their store, and whether copying advances."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.snapshot import Snapshot
+from admin.quantities import duration_text, pluralize, size_text
+from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
+
+STALLED_MS: Final = 10 * 60 * 1000
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    yield from _unusable_stores(snapshot)
+    yield from _brokers_without_tiering(snapshot)
+    yield from _stalled_copies(snapshot)
+
+
+def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
+    by_error: defaultdict[str, list[int]] = defaultdict(list)
+    for broker in snapshot.brokers:
+        if error := broker.configs.get(STORE_ERROR_KEY):
+            # The message may name the broker's own test object.
+            by_error[error.replace(f"barnabas-check-{broker.id}", "barnabas-check")].append(broker.id)
+    for error, brokers in by_error.items():
+        yield Finding(
+            "tiered-store-unusable",
+            Severity.CRITICAL,
+            f"broker {some(brokers)} cannot use the store of tiered storage, so remote records cannot be read and the "
+            f"disks fill up: {error}",
+            "repair the store, and the brokers continue by themselves; or correct barnabas.tiered.url or the "
+            "credentials, and restart them",
+        )
+
+
+def _brokers_without_tiering(snapshot: Snapshot) -> Iterator[Finding]:
+    # Only Barnabas has metrics.port, and only Barnabas reports the state of its store.
+    ours = [each for each in snapshot.brokers if "metrics.port" in each.configs]
+    without = [each.id for each in ours if STORE_ERROR_KEY not in each.configs]
+    if without and len(without) < len(ours):
+        yield Finding(
+            "tiered-storage-on-some-brokers",
+            Severity.WARNING,
+            f"broker {some(without)} lacks the tiered storage that other brokers have: as the leader of a tiered "
+            "partition it neither copies segments nor serves remote records",
+            "give every broker the same barnabas.tiered.url, and restart those that lack it",
+        )
+
+
+def _stalled_copies(snapshot: Snapshot) -> Iterator[Finding]:
+    stalled: list[TieredPartition] = sorted(
+        (
+            each
+            for broker in snapshot.brokers
+            if not broker.configs.get(STORE_ERROR_KEY)
+            for each in broker.tiered_with_lag
+            if each.stalled_ms >= STALLED_MS
+        ),
+        key=lambda each: -each.stalled_ms,
+    )
+    if stalled:
+        names = [f"{each.topic}-{each.partition}" for each in stalled]
+        cause = next((f". {name}: {each.cause}" for name, each in zip(names, stalled, strict=True) if each.cause), "")
+        yield Finding(
+            "tiered-copy-stalled",
+            Severity.WARNING,
+            f"{pluralize(len(stalled), 'partition')} copied nothing to tiered storage for up to "
+            f"{duration_text(stalled[0].stalled_ms // 1000)}, so {size_text(sum(each.lag_bytes for each in stalled))} "
+            f"cannot leave the disks: {some(names)}{cause}",
+            "search the leader's log for 'Error occurred while copying', and check "
+            "remote.log.manager.copy.max.bytes.per.second",
+        )

@@ -1,0 +1,49 @@
+# One node with tiered storage, and an S3 server for it. docs/tiering.md explains the settings.
+#   docker compose -f docker-compose.tiered.yml up -d --wait
+#   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
+# Bootstrap server, from this host: localhost:9092; from other containers of the network: node:19092.
+# The S3 server's console, with the keys below: http://localhost:9001. Ports are opened on this host only.
+name: barnabas-tiered
+
+services:
+  s3:
+    image: ${MINIO_IMAGE:-quay.io/minio/minio:RELEASE.2025-01-20T14-49-07Z}
+    restart: unless-stopped
+    # A folder in the data directory is a bucket.
+    entrypoint: ["sh", "-c", "mkdir -p /data/tiered && exec minio server /data --console-address :9001"]
+    environment:
+      MINIO_ROOT_USER: ${S3_ACCESS_KEY:-barnabas}
+      MINIO_ROOT_PASSWORD: ${S3_SECRET_KEY:-barnabas-example}
+      MINIO_UPDATE: "off"
+    ports: ["127.0.0.1:${S3_CONSOLE_PORT:-9001}:9001"]
+    volumes: ["s3:/data"]
+
+  node:
+    build:
+      context: .
+      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
+    image: ${BARNABAS_IMAGE:-barnabas}
+    restart: unless-stopped
+    stop_grace_period: 60s
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    # The node serves while the store is still starting, and copies later.
+    depends_on: [s3]
+    environment:
+      KAFKA_LISTENERS: INTERNAL://:19092,EXTERNAL://:9092
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://node:19092,EXTERNAL://localhost:${NODE_PORT:-9092}
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
+      KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+      KAFKA_BARNABAS_TIERED_URL: s3://tiered/example?endpoint=http://s3:9000
+      AWS_ACCESS_KEY_ID: ${S3_ACCESS_KEY:-barnabas}
+      AWS_SECRET_ACCESS_KEY: ${S3_SECRET_KEY:-barnabas-example}
+      # So that the example shows its effect in seconds; the defaults are 30 seconds and 5 minutes.
+      KAFKA_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS: 2000
+      KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: 5000
+    ports: ["127.0.0.1:${NODE_PORT:-9092}:9092"]
+    volumes: ["node:/var/lib/barnabas/data"]
+
+volumes:
+  s3: {}
+  node: {}

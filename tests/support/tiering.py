@@ -1,0 +1,71 @@
+"""Settings and waits for tiered storage in real processes: Barnabas, or Apache Kafka with Aiven's plug-in."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+import psutil
+
+from config.tiered_storage import AIVEN_PLUGIN
+from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from tests.support.kafka_peer import EARLIER
+from tests.support.maven import libraries
+from tests.support.waiting import wait_until
+from tests.support.wire import ask
+
+KAFKA_VERSION = EARLIER
+"""The plug-in does not start on 4.4.0, which has moved a class that it uses."""
+PLUGIN_VERSION = "1.0.0"
+LATEST, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -4, -5
+
+QUICK_TIERING = {
+    "rlmm.config.remote.log.metadata.topic.replication.factor": "1",
+    "rlmm.config.remote.log.metadata.topic.num.partitions": "2",
+    "remote.log.manager.task.interval.ms": "200",
+    "log.retention.check.interval.ms": "200",
+    "log.initial.task.delay.ms": "0",
+    "log.segment.delete.delay.ms": "100",
+}
+TIERED_TOPIC = {"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.ms": "1"}
+
+
+def aiven_settings(folder: Path) -> dict[str, str]:
+    """Returns the settings for a folder store, which are the same for both brokers."""
+    folder.mkdir(parents=True, exist_ok=True)
+    artifacts = [
+        f"io.aiven:tiered-storage-for-apache-kafka-{name}:{PLUGIN_VERSION}" for name in ("core", "storage-filesystem")
+    ]
+    return {
+        **QUICK_TIERING,
+        "remote.log.storage.system.enable": "true",
+        "remote.log.storage.manager.class.name": AIVEN_PLUGIN,
+        "remote.log.storage.manager.class.path": f"{libraries(f'aiven-{PLUGIN_VERSION}', artifacts)}/*",
+        "remote.log.metadata.manager.listener.name": "PLAINTEXT",
+        "rsm.config.storage.backend.class": "io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage",
+        "rsm.config.storage.root": str(folder),
+        "rsm.config.chunk.size": "4194304",
+    }
+
+
+def offset_at(bootstrap: str, topic: str, timestamp: int) -> int:
+    """Returns an offset of partition 0 from its leader; -1 if there is none, or after an error."""
+    partition = ListOffsetsRequest.ListOffsetsPartition(partition_index=0, timestamp=timestamp)
+    topics = [ListOffsetsRequest.ListOffsetsTopic(name=topic, partitions=[partition])]
+    response = ask(bootstrap, ListOffsetsRequest(replica_id=-1, topics=topics), 9, ListOffsetsResponse)
+    found = response.topics[0].partitions[0]
+    return -1 if found.error_code else found.offset
+
+
+def store_processes(node_pid: int) -> list[psutil.Process]:
+    """Returns the node's I/O process, if it runs."""
+    found = []
+    for child in psutil.Process(node_pid).children():
+        with suppress(psutil.Error):
+            found += [child] if "store-for-node" in child.cmdline() else []
+    return found
+
+
+def wait_until_remote(bootstrap: str, topic: str, offset: int) -> None:
+    """Waits until the records before `offset` are only in the store."""
+    wait_until(lambda: offset_at(bootstrap, topic, EARLIEST_LOCAL) >= offset, f"{topic} is remote up to {offset}")
