@@ -118,6 +118,30 @@ def listening_with(bound: socket.socket, app: ASGIApp, scheme: str, properties: 
     return Listener(bound, app, _tls(properties) if scheme == "https" else None, CONNECTIONS_MAX, has_fast_path=True)
 
 
+class RenewalMonitor:
+    """Detects that the file of a key store has been replaced."""
+
+    def __init__(self, properties: Mapping[str, str]) -> None:
+        self._properties = properties
+        self._content = self._read()
+
+    def is_renewed(self) -> bool:
+        """A store that cannot be used does not count, because it may be half written."""
+        if self._read() == self._content:
+            return False
+        try:
+            _tls(self._properties)
+        except ClientError:
+            return False
+        return True
+
+    def _read(self) -> bytes | None:
+        try:
+            return read_file(self._properties["ssl.keystore.location"])
+        except (KeyError, OSError):
+            return None
+
+
 def _tls(properties: Mapping[str, str]) -> ssl.SSLContext:
     from client.credentials.contexts import CLIENT_AUTH, server_context
     from client.credentials.stores import read_stores

@@ -2,7 +2,8 @@
 
 `broker/web/gateway.py` passes it the listening sockets and one line that describes the services. Each service is
 created at its first request. The process exits after a while without requests, or when its standard input closes
-because the node is gone, even if it was killed.
+because the node is gone, even if it was killed. It also exits when a certificate is renewed, so that the next process
+uses the new one.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from client.advice import advising_for
 from client.credentials.outgoing import OVER_SASL, read_file
 from client.settings import REGISTRY_URL
 from config.services import APIS, CONSOLE, REGISTRY, REST
-from gateway.apis import api_of, listening_with, settings_without_login
+from gateway.apis import RenewalMonitor, api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
 from gateway.http.service import LazyService, Service
 
@@ -56,6 +57,7 @@ class LaunchSpec(msgspec.Struct):
 def main() -> int:
     specs = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[LaunchSpec])
     registry = next((spec for spec in specs if spec.name == REGISTRY.name), None)
+    key_stores = [RenewalMonitor(spec.properties) for spec in specs if spec.scheme == "https"]
     listeners, services = [], []
     for spec in specs:
         bound = socket.socket(fileno=spec.descriptor)
@@ -67,7 +69,8 @@ def main() -> int:
             listeners.append(listening_with(bound, service, spec.scheme, spec.properties))
         services.append(service)
     with advising_for(specs[0].client["bootstrap.servers"], None):
-        serve(listeners, [service.close for service in services], until=partial(wait_for_end, services))
+        until = partial(wait_for_end, services, key_stores=key_stores)
+        serve(listeners, [service.close for service in services], until=until)
 
 
 def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
@@ -117,13 +120,18 @@ def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:
 
 
 def wait_for_end(
-    services: Sequence[LazyService], quiet_s: float = QUIET_S, clock: Callable[[], float] = time.monotonic
+    services: Sequence[LazyService],
+    quiet_s: float = QUIET_S,
+    clock: Callable[[], float] = time.monotonic,
+    key_stores: Sequence[RenewalMonitor] = (),
 ) -> None:
-    """Returns when the node is gone, or when no service has been needed for `quiet_s`."""
+    """Returns when the node is gone, a key store is renewed, or no service has been needed for `quiet_s`."""
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:
         if select([CHANNEL], [], [], min(CHECK_INTERVAL_S, quiet_s))[0]:
             return  # The node sends nothing more, so this is end of file.
+        if any(each.is_renewed() for each in key_stores):
+            return
         before, request_count = request_count, sum(service.request_count for service in services)
         if request_count != before or any(service.is_busy() for service in services):
             needed_s = clock()

@@ -117,11 +117,12 @@ def test_one_node_grows_to_three(kubernetes):
         helm(kubernetes, "layout=combined")
         assert await_healthy(kubernetes) == cluster_id
     assert "cannot change from combined" in helm(kubernetes, "layout=dedicated", check=False).stderr
+    assert "cannot switch TLS" in helm(kubernetes, "tls.secretName=tls", check=False).stderr
 
 
 def test_combined_nodes_roll_and_stop_one_at_a_time(kubernetes):
     helm(kubernetes, "external.enabled=true", "spread.rackFromZone=true")
-    await_healthy(kubernetes)
+    cluster_id = await_healthy(kubernetes)
     assert "zone-a" in str(barnabas(kubernetes, "config get broker 1 broker.rack"))
     with load(kubernetes, f"{HOST}:31090,{HOST}:31091"):
         roll(kubernetes)
@@ -132,6 +133,8 @@ def test_combined_nodes_roll_and_stop_one_at_a_time(kubernetes):
     # The pods would wait for five minutes, which is longer than this command's timeout.
     kubernetes.run("helm", "uninstall", "kafka")
     until(lambda: not addresses(kubernetes), "the end of the pods")
+    install_secured(kubernetes, "combined")
+    assert await_healthy(kubernetes) == cluster_id
 
 
 def test_a_pod_with_a_lost_volume_waits_for_the_others(kubernetes):
@@ -153,6 +156,8 @@ def test_a_pod_with_a_lost_volume_waits_for_the_others(kubernetes):
 def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kubernetes):
     helm(kubernetes, "restart.waitSeconds=10", "restart.allowSingleReplica=false")
     await_healthy(kubernetes)
+    removal = ("exec", "kafka-0", "--", "barnabas", "cluster", "remove-controller", "2", "--dry-run")
+    assert "will take its vote back" in kubernetes.run("kubectl", *removal).stderr
     before = addresses(kubernetes)
     helm(kubernetes, "brokers.replicas=4")
     assert before.items() < addresses(kubernetes).items()

@@ -4,22 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from contextlib import suppress
-from typing import Final
 
 from admin.quantities import pluralize
 from client.advice import command
 from client.client import Client
 from client.cluster import describe_quorum
-from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.listing import some_of
 from client.voters import remove_voter
 from commands.clusters.cluster.monitor import retry, say
-from commands.clusters.cluster.votes import VoterStatus, as_votes
+from commands.clusters.cluster.votes import VoterStatus, as_votes, joins_automatically
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
-
-AUTO_JOIN: Final = "controller.quorum.auto.join.enable"
 
 
 class VoteRemoval:
@@ -48,7 +44,7 @@ class VoteRemoval:
             except ClientError as error:
                 raise ClientError(f"{error}. Add a controller first, or --keep-vote to move only replicas") from None
             status = status._replace(voters={each: key for each, key in status.voters.items() if each != node})
-        self.rejoining = {node for node in leaving if self._joins_automatically(node)}
+        self.rejoining = {node for node in leaving if joins_automatically(client, node)}
         """The running nodes whose votes can be removed only after they have stopped."""
         self.removed = leaving - self.rejoining
 
@@ -78,14 +74,3 @@ class VoteRemoval:
 
     def _status(self) -> VoterStatus:
         return as_votes(*describe_quorum(self._client, of_controllers=False))
-
-    def _joins_automatically(self, node: int) -> bool:
-        """Only a running broker reports its settings. `cluster unregister` notices if another node has rejoined."""
-        client, resource = self._client, Resource(BROKER, str(node))
-
-        def attempt() -> bool:
-            is_running = node in client.view().nodes
-            entries = describe_configs(client, [resource], keys=[AUTO_JOIN])[resource] if is_running else []
-            return any(each.value == "true" for each in entries)
-
-        return client.retry(attempt)

@@ -9,12 +9,15 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+import trustme
 from starlette.responses import PlainTextResponse
 
 from client.errors import ClientError
 from gateway import for_node
+from gateway.apis import RenewalMonitor
 from gateway.http.service import LazyService, Service
 from tests.support.asgi import ask
+from tests.support.certificates import pem_file
 
 
 @pytest.fixture
@@ -72,3 +75,18 @@ def test_a_service_that_cannot_start_names_the_cause() -> None:
 
     answer = ask(LazyService(make), "/")
     assert answer.status == 500 and "cannot start: the level must be NONE" in answer.text
+
+
+def test_it_ends_when_its_key_store_is_renewed(ends, tmp_path):
+    file, authority = tmp_path / "keystore.pem", trustme.CA()
+    file.write_text(pem_file(authority.issue_cert("localhost")))
+    monitor = RenewalMonitor({"ssl.keystore.type": "PEM", "ssl.keystore.location": str(file)})
+    assert not monitor.is_renewed()
+    renewed = pem_file(authority.issue_cert("localhost"))
+    file.write_text(renewed[:100])
+    assert not monitor.is_renewed()
+    file.write_text(renewed)
+    seconds = itertools.count()
+    for_node.wait_for_end([], 3600, lambda: next(seconds), [monitor])
+    assert next(seconds) < 10
+    os.close(ends.ours)

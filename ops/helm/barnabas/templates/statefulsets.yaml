@@ -11,6 +11,7 @@ metadata:
   labels: {{- include "barnabas.labels" . | nindent 4 }}
   annotations:
     barnabas/layout: {{ .Values.layout }}
+    barnabas/protocol: {{ include "barnabas.protocol" . }}
 spec:
   serviceName: {{ include "barnabas.name" . }}-nodes
   replicas: {{ int $pool.replicas }}

@@ -30,6 +30,10 @@
 {{- if and (ne $before $.Values.layout) (ne (print $before " " $.Values.layout) "single combined") }}
 {{- fail (printf "the layout cannot change from %s to %s: the cluster would lose its controllers" $before $.Values.layout) }}
 {{- end }}
+{{- $protocol := include "barnabas.protocol" $ }}
+{{- if and (ne $.Values.layout "single") (ne $protocol (dig "metadata" "annotations" "barnabas/protocol" $protocol .)) }}
+{{- fail "a rolling update cannot switch TLS or authentication, because old and new pods could not reach each other: uninstall the release, which keeps the volumes, and install it again" }}
+{{- end }}
 {{- if and (gt (int .spec.replicas) $brokers) (not $.Values.brokers.allowScaleDown) }}
 {{- fail (printf "this would remove the brokers from id %d on: run `barnabas cluster decommission ID` for each, and then set brokers.allowScaleDown=true" $brokers) }}
 {{- end }}
