@@ -30,6 +30,7 @@ from protocol.ids import TopicPartition
 MIN_ISR: Final = "min.insync.replicas"
 QUORUM_TIMEOUT_S: Final = 10.0
 """Long enough for an election."""
+OBSERVATION_MAX_S: Final = 30.0
 BROKER_TIMEOUT_S: Final = 5.0
 
 
@@ -46,7 +47,8 @@ def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness
     no leader.
     """
     monitor = LivenessMonitor()
-    while True:
+    deadline = time.monotonic() + OBSERVATION_MAX_S
+    while time.monotonic() < deadline:
         try:
             with client.timeout(QUORUM_TIMEOUT_S):
                 quorum, _ = describe_quorum(client, of_controllers=client.of_controllers)
@@ -55,6 +57,7 @@ def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness
         if (liveness := monitor.observe(quorum, expected)) is not None:
             return liveness
         time.sleep(POLL_S)
+    raise UnreachableError("The leader of the quorum keeps changing")
 
 
 def check_stop(client: Client, stopping: Set[int], *, allows_single_replica: bool = False) -> list[Obstacle]:

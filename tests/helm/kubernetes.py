@@ -11,10 +11,11 @@ import io
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tarfile
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.support.needs import needs_tool
@@ -87,6 +88,7 @@ def running_kubernetes(directory):
     needs_tool(os.getuid() == 0 and not missing, f"root, and these programs: {', '.join(missing)}")
     directory.mkdir()
     _write_images(directory)
+    cgroups_before = _container_cgroups()
     namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
     with (directory / "start.log").open("w") as log:
         process = subprocess.Popen(
@@ -105,8 +107,22 @@ def running_kubernetes(directory):
             sys.stdout.write(cluster.report())
             raise
     finally:
-        process.kill()
+        # unshare exits once process 1 has, and with it every other process of the namespace.
+        for child in (
+            Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+            if process.poll() is None
+            else ()
+        ):
+            os.kill(int(child), signal.SIGKILL)
         process.wait()
+        for each in _container_cgroups() - cgroups_before:
+            with suppress(OSError):  # It is still in use.
+                each.rmdir()
+
+
+def _container_cgroups():
+    root = Path("/sys/fs/cgroup")
+    return {*root.glob("k8s.io/*/"), *root.glob("*/k8s.io/*/")}
 
 
 def _write_images(directory):

@@ -38,7 +38,7 @@ def helm(*words):
 
 
 def render(values):
-    done = helm("template", "kafka", CHART, f"--set={values}")
+    done = helm("template", "kafka", CHART, "--namespace=default", f"--set={values}")
     assert done.returncode == 0, done.stderr
     return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout) if each}
 
@@ -60,6 +60,9 @@ def test_each_pod_gets_valid_properties(layout, ids, script, tmp_path, monkeypat
         configs.append(load_node_config(properties.write_properties("server.properties", found)).config)
     assert [each.node_id for each in configs] == ids
     assert sum(each.is_controller for each in configs) == min(3, len(ids))
+    for pod, config in zip(data["pods"].split(), configs, strict=True):
+        endpoints = config.advertised_controller_listeners if config.is_controller else config.advertised_listeners
+        assert endpoints[0].host == f"{pod}.kafka-nodes.default.svc.cluster.local"
     assert configs[0].log_retention_bytes == 10737418240
     (container, _) = manifests["StatefulSet", "kafka"]["spec"]["template"]["spec"]["containers"]
     assert ("lifecycle" in container) == (("PodDisruptionBudget", "kafka") in manifests) == (layout != "single")

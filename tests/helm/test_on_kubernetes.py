@@ -1,5 +1,6 @@
 """The chart on a real Kubernetes: each layout, rolling updates under load, and lost volumes."""
 
+import itertools
 import json
 import subprocess
 import sys
@@ -8,12 +9,11 @@ from contextlib import contextmanager
 import pytest
 
 from tests.helm.kubernetes import DEADLINE_S, HOST, running_kubernetes
-from tests.support.node import ROOT
+from tests.helm.test_chart import CHART, EVERYTHING
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
-CHART = ROOT / "ops/helm/barnabas"
 BOOTSTRAP = "kafka.default.svc.cluster.local"
 SMALL = ("brokers.resources.requests.cpu=10m", "controllers.resources.requests.cpu=10m")
 IMAGE = ("image.repository=localhost/barnabas", "image.tag=test", "image.pullPolicy=Never")
@@ -26,9 +26,9 @@ def kubernetes(tmp_path):
         yield cluster
 
 
-def helm(kubernetes, *values, check=True, wait=True):
+def helm(kubernetes, *values, check=True):
     """Installs or upgrades the release, and keeps its earlier values."""
-    flags = ["--install", "--reuse-values", f"--timeout={DEADLINE_S}s", *(["--wait"] * wait)]
+    flags = ["--install", "--reuse-values", f"--timeout={DEADLINE_S}s", "--wait"]
     settings = [f"--set={each}" for each in (*SMALL, *IMAGE, *values)]
     return kubernetes.run("helm", "upgrade", "kafka", CHART, *flags, *settings, check=check)
 
@@ -116,6 +116,9 @@ def test_one_node_grows_to_three(kubernetes):
         roll(kubernetes)
         helm(kubernetes, "layout=combined")
         assert await_healthy(kubernetes) == cluster_id
+        barnabas(kubernetes, "cluster reassign --brokers 0,1,2 --replicas 3 -y")
+        barnabas(kubernetes, "config set cluster min.insync.replicas=2")
+        until(lambda: page(kubernetes, "kafka-0", "/can-stop") == "node 0 can stop\n", "three replicas of everything")
     assert "cannot change from combined" in helm(kubernetes, "layout=dedicated", check=False).stderr
     assert "cannot switch TLS" in helm(kubernetes, "tls.secretName=tls", check=False).stderr
 
@@ -166,6 +169,33 @@ def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kuberne
     assert "decommission" in helm(kubernetes, "brokers.replicas=3", check=False).stderr
     kubernetes.kubectl("delete", "pod", "kafka-3")  # The wait is bounded.
     assert "FailedPreStopHook" in kubernetes.kubectl("get", "events")
+    await_healthy(kubernetes)
+    barnabas(kubernetes, "cluster decommission 3 -y")
+    helm(kubernetes, "brokers.replicas=3", "brokers.allowScaleDown=true")
+    until(lambda: addresses(kubernetes) == before, "the end of pod 3")
+    until(lambda: barnabas(kubernetes, "cluster unregister 3 -y", check=False), "broker 3 being fenced")
+    await_healthy(kubernetes)
+
+
+def test_the_api_server_accepts_every_field(kubernetes):
+    balancers = (
+        "external.type=LoadBalancer,external.host=k{ordinal}.example,external.loadBalancerSourceRanges={10.0.0.0/8}"
+    )
+    for layout, more in itertools.product(("single", "combined", "dedicated"), ("metrics.annotations=true", balancers)):
+        values = f"layout={layout},{EVERYTHING},metrics.podMonitor.enabled=false,{more}"
+        manifests = kubernetes.run("helm", "template", "kafka", CHART, f"--set={values}").stdout
+        kubernetes.kubectl(
+            "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f-", stdin=manifests
+        )
+
+
+def test_without_the_hook_writes_are_rejected(kubernetes):
+    """Shows that the other tests can fail."""
+    helm(kubernetes, "restart.waitSeconds=0")
+    await_healthy(kubernetes)
+    with pytest.raises(AssertionError, match="in-sync replicas"), load(kubernetes, f"{BOOTSTRAP}:9092"):
+        kubernetes.kubectl("delete", "pod", "kafka-0", "kafka-1")
+        await_healthy(kubernetes)
 
 
 def apply_secret(kubernetes, name, *sources):
