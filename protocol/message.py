@@ -90,7 +90,7 @@ def coordinator_value(*, key: int, versions: str, flexible: str) -> MessageSpec:
 class Message(msgspec.Struct, kw_only=True, gc=False):
     """Base of every message and of every struct inside one.
 
-    Build messages by keyword; only generated code passes fields by position. `gc=False`: messages are trees, so
+    Build messages by keyword; only codecs and fast paths pass fields by position. `gc=False`: messages are trees, so
     counting references is enough. `unknown_tagged_fields` keeps a newer peer's fields, which are encoded again.
     """
 

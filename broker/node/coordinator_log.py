@@ -1,6 +1,6 @@
 """Implements PartitionWriter for the coordinators, on the replicas of internal topics.
 
-A coordinator's batch is validated like a client's. The coordinator waits for the high watermark itself; `required_acks`
+A coordinator's batch obeys the topic's rules. The coordinator waits for the high watermark itself; `required_acks`
 only says whether too few in-sync replicas reject the append (-1, like Kafka's transaction coordinator) or not (1, like
 its group coordinator). Reads happen only during a load, and move to an executor if they would block. Counterparts:
 CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
@@ -13,15 +13,18 @@ from typing import Final
 
 from broker.coordinator.runtime.partition_writer import HighWatermarkListener
 from broker.environment.environment import Clock, Executor
+from broker.replication.directories.slow_directories import SLOW_WRITE_S
 from broker.replication.replica import ACKS_ALL, Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition
+from protocol.records.batch import ATTRIBUTES_POSITION, NO_PRODUCER_ID
+from protocol.records.builder import COVERED
 from protocol.schema import Buffer
 from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
 from storage.transaction_index import AbortedTransaction
-from storage.validation import AppendOrigin, prepare_append
+from storage.validation import CREATE_TIME, AppendOrigin, prepare_append
 
 ACKS_LEADER: Final = 1
 
@@ -47,8 +50,8 @@ class CoordinatorLog:
         self._required_acks = required_acks
 
     def is_held_up(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
-        replica = self._replicas.find(*topic_partition)
-        if replica is None or not replica.is_writing:
+        replica = self._replicas.by_name.get(topic_partition)
+        if replica is None or replica.writes is None or not replica.is_writing:
             return False
         replica.when_idle(go_on)
         return True
@@ -63,12 +66,39 @@ class CoordinatorLog:
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> int:
         replica = self._leader_replica(topic_partition, leader_epoch)
+        if (last_offset := self._append_unchanged(replica, batch)) >= 0:
+            return last_offset
         assert not replica.is_writing, "operations wait while they are held up"
         now_ms = self._clock.wall_ms()
         prepared = prepare_append(batch, replica.settings.rules, now_ms=now_ms, origin=AppendOrigin.COORDINATOR)
         return replica.append(
             prepared, self._required_acks, now_ms, AppendOrigin.COORDINATOR, guard, transaction_version
         ).last_offset
+
+    def _append_unchanged(self, replica: Replica, batch: bytes) -> int:
+        """The fast path, for an uncompressed batch without a producer that the topic stores as it is. The coordinator
+        has only just encoded and timestamped its records, so they are not read again. Returns the last offset, or -1
+        without any effect."""
+        attributes, _, _, timestamp, producer_id, epoch, sequence, count = COVERED.unpack_from(
+            batch, ATTRIBUTES_POSITION
+        )
+        rules, size = replica.settings.rules, len(batch)
+        if (
+            attributes
+            or producer_id != NO_PRODUCER_ID
+            or size > rules.max_message_bytes
+            or rules.compression
+            or rules.timestamp_type != CREATE_TIME
+            or replica.writes is not None
+            or replica.is_stopped
+            or not replica.state.has_enough_in_sync
+        ):
+            return -1
+        begun_s = self._clock.monotonic()
+        first_offset = replica.append_next(batch, (0, size, count, producer_id, epoch, sequence, timestamp, False))
+        if self._clock.monotonic() - begun_s > SLOW_WRITE_S:
+            self._replicas.slow_directories.after_write(replica.log.log_dir, (begun_s, -1.0))
+        return first_offset + count - 1 if first_offset >= 0 else -1
 
     def delete_records(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
@@ -126,7 +156,7 @@ class CoordinatorLog:
             replica.listeners.pop(listener, None)
 
     def _leader_replica(self, topic_partition: TopicPartition, leader_epoch: int) -> Replica:
-        replica = self._replicas.replica(*topic_partition)
+        replica = self._replicas.by_name.get(topic_partition) or self._replicas.replica(*topic_partition)
         if not replica.state.is_leader or replica.state.leader_epoch != leader_epoch:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return replica

@@ -12,20 +12,26 @@ typedef struct {
 } Writer;
 
 /* As UNCOPIED_BYTES_MIN in protocol/codec_runtime.py. */
-enum { UNCOPIED_BYTES_MIN = 4096, PREFIX_BYTES_MAX = 10 };
+enum { UNCOPIED_BYTES_MIN = 4096 };
+/* The room after each value: enough for any number or varint, and for a short message without growing again. */
+enum { RESERVED_BYTES = 128 };
 
 static int put_struct(Writer *writer, const Table *table, PyObject *message);
 
 static inline int reserve(Writer *writer, size_t size)
 {
-    return writer->out.used + size <= writer->bytes_max && make_room(&writer->out, size + PREFIX_BYTES_MAX);
+    return writer->out.used + size <= writer->bytes_max && make_room(&writer->out, size + RESERVED_BYTES);
 }
 
 static inline int put_number(Writer *writer, int size, int64_t value)
 {
     if (!reserve(writer, (size_t)size))
         return 0;
-    put_int(&writer->out, size, value);
+    /* Eight bytes at once are one instruction. The next value overwrites the surplus. */
+    uint64_t bits = (uint64_t)value << (64 - 8 * size);
+    uint8_t bytes[8] = {bits >> 56, bits >> 48, bits >> 40, bits >> 32, bits >> 24, bits >> 16, bits >> 8, bits};
+    memcpy(writer->out.start + writer->out.used, bytes, 8);
+    writer->out.used += (size_t)size;
     return 1;
 }
 
@@ -271,6 +277,25 @@ static PyObject *encode_response(PyObject *module, PyObject *const *arguments, P
     return result;
 }
 
+/* Writes the bytes of another writer after their length, as a zigzag varint. */
+static int put_with_length(Writer *writer, const Writer *content)
+{
+    return put_unsigned(writer, 2 * content->out.used) && put_raw(writer, content->out.start, content->out.used);
+}
+
+/* Begins a record with its attributes and timestamp delta, which are 0, and its offset delta. */
+static int begin_record(Writer *record, int64_t offset_delta)
+{
+    record->out.used = 0;
+    return put_number(record, 2, 0) && put_unsigned(record, 2 * (uint64_t)offset_delta);
+}
+
+/* Ends a record without headers, and adds it to the batch. */
+static int end_record(Writer *batch, Writer *record)
+{
+    return put_number(record, 1, 0) && put_with_length(batch, record);
+}
+
 /* Writes the key or the value of a coordinator record, after its length. A key begins with its record type, and a
  * value with its version. */
 static int put_record_field(Writer *record, Writer *scratch, PyObject *tables, PyObject *message, PyObject *version,
@@ -283,8 +308,7 @@ static int put_record_field(Writer *record, Writer *scratch, PyObject *tables, P
     const Table *table = capsule == NULL ? NULL : PyCapsule_GetPointer(capsule, TABLE_NAME);
     scratch->out.used = 0;
     return table != NULL && put_number(scratch, 2, is_key ? table->record_type : PyLong_AsLong(version)) &&
-           put_struct(scratch, table, message) && put_unsigned(record, 2 * scratch->out.used) &&
-           put_raw(record, scratch->out.start, scratch->out.used);
+           put_struct(scratch, table, message) && put_with_length(record, scratch);
 }
 
 PyDoc_STRVAR(encode_records_doc,
@@ -303,13 +327,10 @@ static PyObject *encode_records(PyObject *module, PyObject *arguments)
     int is_good = records != NULL;
     for (Py_ssize_t i = 0; is_good && i < PyTuple_Size(records); i++) {
         PyObject *item = PyTuple_GetItem(records, i), *version = PyTuple_GetItem(item, 2);
-        record.out.used = 0;
-        /* The attributes and the timestamp delta, the offset delta, the key, the value, and the number of headers. */
-        is_good = version != NULL && put_number(&record, 2, 0) && put_unsigned(&record, 2 * (uint64_t)i) &&
+        is_good = version != NULL && begin_record(&record, i) &&
                   put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 0), zero, 1) &&
                   put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 1), version, 0) &&
-                  put_number(&record, 1, 0) &&
-                  put_unsigned(&batch, 2 * record.out.used) && put_raw(&batch, record.out.start, record.out.used);
+                  end_record(&batch, &record);
     }
     Py_XDECREF(records);
     Py_XDECREF(zero);

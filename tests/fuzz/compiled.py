@@ -27,14 +27,17 @@ from unittest.mock import patch
 
 from protocol.apis import request_header_version
 from protocol.compiler import holds_records
+from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
+from protocol.coordinator.serde import encode_key, encode_value
 from protocol.decoder import compile_decoder
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.header import RequestHeader
+from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.builder import build_batch
 from protocol.records.compression import CompressionType, compress, decompress_with_library
-from protocol.records.record import Record, decode_records_pure
+from protocol.records.record import Record, decode_records_pure, encode_record
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
 from protocol.schema import decode_prefix, encode, encoder_of
 from protocol.tables import build_table
@@ -209,6 +212,38 @@ def read_message(native: Any, data: array[int]) -> None:
     assert native.encode_records({cls: {0: table, version: table}}, records).count(expected) >= 3
 
 
+def commits() -> list[bytes]:
+    partitions = [
+        OffsetCommitRequest.OffsetCommitRequestPartition(partition_index=index, committed_metadata=metadata)
+        for index, metadata in enumerate((None, "", "\u00e4" * 70))
+    ]
+    topics = [OffsetCommitRequest.OffsetCommitRequestTopic(name=name, partitions=partitions) for name in ("a", "b")]
+    return [encode(OffsetCommitRequest(group_id="g", topics=topics[:count]), 7) for count in (1, 2)]
+
+
+def read_commit(native: Any, data: array[int]) -> None:
+    table = sanitized_table(native, OffsetCommitRequest, 7)
+    request, _ = native.decode_message(table, data, 0, 1000) or (OffsetCommitRequest(), 0)
+    payload = native.encode_offsets(table, request, 5, 150)
+    expected = [
+        (
+            encode_key(OffsetCommitKey(group=request.group_id, topic=topic.name, partition=each.partition_index)),
+            encode_value(
+                OffsetCommitValue(
+                    offset=each.committed_offset,
+                    leader_epoch=each.committed_leader_epoch,
+                    metadata=each.committed_metadata or "",
+                    commit_timestamp=5,
+                ),
+                3,
+            ),
+        )
+        for topic in request.topics
+        for each in topic.partitions
+    ]
+    assert payload in (None, b"".join(encode_record(index, 0, *each, []) for index, each in enumerate(expected)))
+
+
 generated_decoder = cache(compile_decoder)
 
 
@@ -242,6 +277,7 @@ TARGETS: Final[Sequence[tuple[Run, Callable[[], list[bytes]]]]] = (
     (read_fetch, fetches),
     (read_compressed, compressed),
     (read_message, messages),
+    (read_commit, commits),
     (read_batches, lambda: [*batches(), b"".join(batches()), INT64_MAX.to_bytes(8, "big") + batches()[1][8:]]),
     (read_records, lambda: [bytes([each[60]]) + each[61:] for each in batches()]),
 )

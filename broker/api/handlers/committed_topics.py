@@ -12,7 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from broker.api.handlers.context import RequestContext
-from broker.metadata.image import TopicsImage
+from broker.metadata.image import TopicImage, TopicsImage
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -44,14 +44,24 @@ def split_committable(
             refused.append((topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         elif known is None:
             refused.append((topic, ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+        elif _has_all(known, topic):
+            if topic.partitions:
+                accepted.append(replace(topic, name=name) if by_id else topic)
         else:
             there = [each for each in topic.partitions if each.partition_index in known.partitions]
             if there:
                 accepted.append(replace(topic, name=name, partitions=there))
-            if len(there) < len(topic.partitions):
-                missing = [each for each in topic.partitions if each.partition_index not in known.partitions]
-                refused.append((replace(topic, name=name, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            missing = [each for each in topic.partitions if each.partition_index not in known.partitions]
+            refused.append((replace(topic, name=name, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     return accepted, refused
+
+
+def _has_all(known: TopicImage, topic: Topic) -> bool:
+    existing = known.partitions
+    for each in topic.partitions:  # noqa: SIM110 - `all` takes twice as long
+        if each.partition_index not in existing:
+            return False
+    return True
 
 
 def _names(topics: Sequence[Topic], image: TopicsImage, *, by_id: bool) -> list[str]:

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 def client_of(context: RequestContext) -> ClientInfo:
     """Returns the client's identity. The address is in Java's format, as in DescribeGroups and the group log."""
-    return ClientInfo(context.client_id or "", f"/{java_address(context.client_host)}", context.api_version)
+    return ClientInfo(context.client_id or "", f"/{java_address(context.connection.client_host)}", context.api_version)
 
 
 def share_requests(context: RequestContext) -> ShareRequests:

@@ -125,13 +125,14 @@ class _OffsetResults:
 
     def _end_offsets(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> list[PartitionResult] | None:
         """The fast path, for a client that asks only for latest offsets. Returns None if any partition has an error."""
-        request, find, name = self.request, self._context.node.replicas.find, topic.name
+        request, replicas, name = self.request, self._context.node.replicas.by_name, topic.name
         if self._duplicates or request.replica_id != CONSUMER_ID or self._context.api_version < LEADER_EPOCH_VERSION:
             return None
         is_committed = request.isolation_level == READ_COMMITTED
         responses = []
         for requested in topic.partitions:
-            replica = find(name, requested.partition_index)
+            index = requested.partition_index
+            replica = replicas.get((name, index))
             if replica is None or requested.timestamp != LATEST:
                 return None
             state, offset = replica.state, replica.log.high_watermark
@@ -144,9 +145,7 @@ class _OffsetResults:
                 return None
             if is_committed:
                 offset = replica.log.last_stable_offset
-            responses.append(
-                PartitionResult(partition_index=requested.partition_index, offset=offset, leader_epoch=epoch)
-            )
+            responses.append(PartitionResult(index, 0, NO_TIMESTAMP, offset, epoch))
         return responses
 
     def _look_up_all(self, topic: ListOffsetsRequest.ListOffsetsTopic) -> list[PartitionResult]:

@@ -22,7 +22,8 @@ TOPIC_ID_VERSION: Final = 10
 
 def handle(request: OffsetCommitRequest, context: RequestContext) -> ResultOrFuture[OffsetCommitResponse]:
     accepted, others = split_committable(request.topics, context, by_id=context.api_version >= TOPIC_ID_VERSION)
-    if not others and len(accepted) == 1:  # There is nothing to merge.
+    if not others and (len(accepted) == 1 or len({topic.name for topic in accepted}) == len(accepted) > 0):
+        # There are no results to merge.
         return context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
     refused = [
         result for topic, error in others for result in commit_error(OffsetCommitRequest(topics=[topic]), error).topics

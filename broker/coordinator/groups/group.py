@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum
 from functools import cached_property
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, Final, Generic, Protocol, TypeVar, cast
+
+import msgspec
 
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import TopicPartition
@@ -22,7 +24,7 @@ STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 """The types of the StreamsGroup*Key classes, which are imported only when a streams group exists."""
 
 
-class ClientInfo(NamedTuple):
+class ClientInfo(msgspec.Struct, frozen=True, gc=False):
     """The sender of a request to the group coordinator."""
 
     client_id: str
@@ -41,7 +43,7 @@ class GroupType(Enum):
     STREAMS = "streams"
 
 
-class MemberIdentity(NamedTuple):
+class MemberIdentity(msgspec.Struct, frozen=True, gc=False):
     """The member that a request names as its sender. One from a client that is no member has "", None and -1."""
 
     member_id: str

@@ -21,7 +21,7 @@ from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups,
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
-from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetStore
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.coordinator.group import (
@@ -37,6 +37,7 @@ from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.list_groups import ListGroupsResponse
+from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.schema import Buffer
 
 if TYPE_CHECKING:
@@ -120,7 +121,6 @@ class GroupShard:
         if type(key) is not OffsetCommitKey and type(key) is not LegacyOffsetCommitKey:
             self.groups.replay(self.entity_of(record), key, value, timestamp_ms)
             return
-        # Most records are offsets, so they are replayed without a further call.
         group_id = key.group
         if value is None:
             self.store.replay_tombstone(group_id, key.topic, key.partition)
@@ -130,11 +130,7 @@ class GroupShard:
             value = OffsetCommitValue(
                 offset=value.offset, metadata=value.metadata, commit_timestamp=value.commit_timestamp
             )
-        classic = self.classic.groups.get(group_id)
-        if classic is not None:
-            classic.is_replayed = True
-        elif group_id not in self.consumer.groups and self.groups.get(group_id) is None:
-            self.classic.replay_simple(group_id)
+        self._ensure_group(group_id)
         committed = OffsetAndMetadata(
             value.offset,
             value.leader_epoch,
@@ -148,6 +144,34 @@ class GroupShard:
             self.store.committed.put(group_id, key.topic, key.partition, committed)
         else:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
+
+    def replay_commit(self, offset: int, request: OffsetCommitRequest, now_ms: int) -> None:
+        """Replays all records of a commit, from `offset` on. They have no expiry and belong to no transaction."""
+        self._ensure_group(request.group_id)
+        committed = self.store.committed
+        for topic in request.topics:
+            if not topic.partitions:
+                continue
+            stored = committed.of_topic(request.group_id, topic.name)
+            committed.count -= len(stored)
+            for each in topic.partitions:
+                stored[each.partition_index] = OffsetAndMetadata(
+                    each.committed_offset,
+                    each.committed_leader_epoch,
+                    each.committed_metadata or "",
+                    now_ms,
+                    NO_EXPIRY,
+                    ZERO_UUID,
+                    offset,
+                )
+                offset += 1
+            committed.count += len(stored)
+        self._end_offset = offset
+
+    def _ensure_group(self, group_id: str) -> None:
+        """Learns that a group has an offset, and so exists. Without any other record, it is a classic group."""
+        if group_id in self.classic.groups or self.groups.get(group_id) is None:
+            self.classic.replay_simple(group_id)
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:
         return self.store.replay_end_transaction(producer_id, is_commit)

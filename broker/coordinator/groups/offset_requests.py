@@ -14,7 +14,7 @@ from broker.coordinator.groups.group import ClientInfo, Groups, MemberIdentity
 from broker.coordinator.groups.offset_records import offset_tombstone, value_version
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_same_topic
 from broker.coordinator.groups.settings import GroupSettings
-from broker.coordinator.runtime.shard import CoordinatorResult
+from broker.coordinator.runtime.shard import CoordinatorResult, EncodedRecords
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
@@ -23,10 +23,14 @@ from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRes
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
+from protocol.records.native import native
+from protocol.schema import table_of
 
 GROUP_ID_NOT_FOUND_VERSION: Final = 9
 DEFAULT_RETENTION_TIME: Final = -1
 INVALID_OFFSET: Final = -1
+ENCODED_LIKE_RECORDS_VERSION: Final = 7
+"""The version of OffsetCommit whose fields have the same encoding as in the records."""
 
 CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic | TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
 CommitResult = OffsetCommitResponse.OffsetCommitResponsePartition
@@ -51,6 +55,8 @@ class OffsetRequests:
     ) -> CoordinatorResult[OffsetCommitResponse]:
         self._check_commit(client, request)
         retention_ms = request.retention_time_ms
+        if retention_ms == DEFAULT_RETENTION_TIME and (result := self._commit_encoded(request, now_ms)) is not None:
+            return result
         expiry_ms = NO_EXPIRY if retention_ms == DEFAULT_RETENTION_TIME else now_ms + retention_ms
         records: list[CoordinatorRecord] = []
         topics = []
@@ -63,6 +69,31 @@ class OffsetRequests:
             )
         self._counters.offset_commits += len(records)
         return CoordinatorResult(OffsetCommitResponse(topics=topics), records, saw=(request.group_id,))
+
+    def _commit_encoded(
+        self, request: OffsetCommitRequest, now_ms: int
+    ) -> CoordinatorResult[OffsetCommitResponse] | None:
+        """The fast path, which needs the C extension. Returns None if an offset may be refused, or there is none."""
+        table = table_of(OffsetCommitRequest, ENCODED_LIKE_RECORDS_VERSION)
+        if table is None:
+            return None
+        payload = native.encode_offsets(table, request, now_ms, self._settings.offset_metadata_length_max)
+        if not payload:
+            return None
+        topics, count = [], 0
+        for topic in request.topics:
+            results = [CommitResult(each.partition_index) for each in topic.partitions]
+            topics.append(
+                OffsetCommitResponse.OffsetCommitResponseTopic(
+                    name=topic.name, topic_id=topic.topic_id, partitions=results
+                )
+            )
+            count += len(results)
+        self._counters.offset_commits += count
+        records = EncodedRecords(
+            request.group_id, count, payload, lambda offset, shard: shard.replay_commit(offset, request, now_ms)
+        )
+        return CoordinatorResult(OffsetCommitResponse(topics=topics), encoded=records)
 
     def _add_records(
         self,
@@ -210,12 +241,7 @@ def _fetched_topic(
         elif offset is None or (topic_id != ZERO_UUID and not is_same_topic(offset.topic_id, topic_id)):
             partition = _no_offset(index, ErrorCode.NONE)
         else:
-            partition = FetchResult(
-                partition_index=index,
-                committed_offset=offset.committed_offset,
-                committed_leader_epoch=offset.leader_epoch,
-                metadata=offset.metadata,
-            )
+            partition = FetchResult(index, offset.committed_offset, offset.leader_epoch, offset.metadata)
         partitions.append(partition)
     return OffsetFetchResponse.OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=partitions)
 

@@ -55,11 +55,15 @@ class Offsets:
         partitions = None if topics is None else topics.get(topic)
         return None if partitions is None else partitions.get(partition)
 
-    def put(self, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> None:
+    def of_topic(self, group_id: str, topic: str) -> dict[int, OffsetAndMetadata]:
+        """Returns a group's offsets in a topic. The caller must add one, and keep `count` up to date."""
         try:
-            partitions = self.by_group[group_id][topic]
+            return self.by_group[group_id][topic]
         except KeyError:
-            partitions = self.by_group.setdefault(group_id, {})[topic] = {}
+            return self.by_group.setdefault(group_id, {}).setdefault(topic, {})
+
+    def put(self, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> None:
+        partitions = self.of_topic(group_id, topic)
         if partition not in partitions:
             self.count += 1
         partitions[partition] = offset

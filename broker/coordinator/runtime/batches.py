@@ -7,8 +7,15 @@ from typing import Final, TypeAlias
 
 from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
-from protocol.records.batch import HEADER_BYTES, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+from protocol.records.batch import (
+    HEADER_BYTES,
+    NO_PARTITION_LEADER_EPOCH,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    TRANSACTIONAL_FLAG,
+)
 from protocol.records.builder import COVERED, RecordsBuilder, seal
+from protocol.records.compression import compress
 from protocol.records.native import native
 from protocol.schema import TABLES
 
@@ -27,15 +34,26 @@ def batches_of(
 ) -> Iterable[Batch]:
     """Returns the records in batches, each with its part of `records`. No batch is larger than `size_max` before
     compression, unless it has a single record that is. Iterating may raise EncodeError."""
-    # The fast path: one uncompressed batch outside a transaction. The first record of each type builds its table below.
-    if native is not None and not compression and transaction is None and (count := len(records)):
-        payload = native.encode_records(TABLES, records)
-        if payload is not None and (
-            size_max is None or HEADER_BYTES + len(payload) + count * RECORD_OVERHEAD_BYTES <= size_max
-        ):
-            header = COVERED.pack(0, count - 1, now_ms, now_ms, NO_PRODUCER_ID, NO_PRODUCER_EPOCH, BASE_SEQUENCE, count)
-            return ((records, seal(0, NO_PARTITION_LEADER_EPOCH, header, payload) + header + payload),)
+    # The fast path, for one batch. The first record of each type takes the general path, which builds its table.
+    payload = native.encode_records(TABLES, records) if native is not None else None
+    if payload and (size_max is None or HEADER_BYTES + len(payload) + len(records) * RECORD_OVERHEAD_BYTES <= size_max):
+        return ((records, batch_of(payload, len(records), now_ms, compression, transaction)),)
     return build_batches(records, now_ms, compression, size_max, transaction)
+
+
+def batch_of(
+    payload: bytes, count: int, now_ms: int, compression: int, transaction: TransactionContext | None
+) -> bytes:
+    """Returns the batch of `count` encoded records."""
+    if compression:
+        payload = compress(compression, payload, None)
+    if transaction is None:
+        attributes, producer_id, epoch = compression, NO_PRODUCER_ID, NO_PRODUCER_EPOCH
+    else:
+        attributes = compression | TRANSACTIONAL_FLAG
+        producer_id, epoch = transaction.producer_id, transaction.producer_epoch
+    header = COVERED.pack(attributes, count - 1, now_ms, now_ms, producer_id, epoch, BASE_SEQUENCE, count)
+    return seal(0, NO_PARTITION_LEADER_EPOCH, header, payload) + header + payload
 
 
 def build_batches(

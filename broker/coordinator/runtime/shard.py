@@ -14,8 +14,9 @@ counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import KW_ONLY, dataclass
-from typing import Generic, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
+
+import msgspec
 
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
@@ -30,8 +31,18 @@ OnDone: TypeAlias = Callable[[ErrorCode, int], None]
 TimerKey: TypeAlias = tuple[str, ...]
 
 
-@dataclass(slots=True, eq=False, repr=False)
-class CoordinatorResult(Generic[T]):
+class EncodedRecords(msgspec.Struct):
+    """Records of one entity that an operation has encoded itself, to save creating an object for each."""
+
+    entity: str
+    count: int
+    payload: bytes
+    """The uncompressed records of one batch, all with the batch's timestamp."""
+    replay: Callable[[int, Any], None]
+    """Called with the first offset and the shard. It has the same effect as replaying each record."""
+
+
+class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation.
 
     `saw` names the entities (groups, transactional ids) whose state the reply shows. The reply leaves only when their
@@ -41,10 +52,11 @@ class CoordinatorResult(Generic[T]):
 
     reply: T
     records: Sequence[CoordinatorRecord] = ()
-    _: KW_ONLY
     saw: tuple[str, ...] | None = None
     is_atomic: bool = True
     on_done: OnDone | None = None
+    encoded: EncodedRecords | None = None
+    """Replaces `records`, outside transactions."""
 
 
 class TransactionContext(NamedTuple):

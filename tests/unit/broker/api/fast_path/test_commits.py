@@ -1,0 +1,103 @@
+"""Two nodes get the same offset commits. One encodes, appends and replays them on the general path only."""
+
+from __future__ import annotations
+
+import asyncio
+from random import Random
+
+import pytest
+
+from broker.environment.environment import SystemClock
+from broker.node.coordinator_log import CoordinatorLog
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.errors import ErrorCode
+from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+from protocol.metadata.configs import ConfigRecord
+from protocol.records.native import native
+from tests.support.needs import needs
+from tests.unit.broker.mini_node import connected, mini_node
+
+METADATA = (None, "", "", "", "note", "\u00e4" * 15, "x" * 20, "x" * 21)
+SETTINGS = (
+    ("max.message.bytes", "300"),
+    ("compression.type", "lz4"),
+    ("compression.type", "uncompressed"),
+    ("message.timestamp.type", "LogAppendTime"),
+    ("min.insync.replicas", "2"),
+    ("segment.bytes", "1048576"),
+)
+
+
+def random_commit(random):
+    topics = [
+        OffsetCommitRequest.OffsetCommitRequestTopic(
+            name=random.choice(("a", "a", "b", "b", "missing")),
+            partitions=[
+                OffsetCommitRequest.OffsetCommitRequestPartition(
+                    partition_index=random.randrange(4 if random.random() < 0.1 else 3),
+                    committed_offset=random.choice((-1, 0, 2**63 - 1, random.randrange(1000))),
+                    committed_leader_epoch=random.randint(-1, 3),
+                    committed_metadata=random.choice(METADATA[:5] if is_plain else METADATA),
+                )
+                for _ in range(random.choice((0, 1, 1, 2, 3, 70)))
+            ],
+        )
+        for is_plain in [random.random() < 0.7] * random.choice((0, 1, 1, 1, 2, 3))
+    ]
+    request = OffsetCommitRequest(
+        group_id=random.choice(("", "g", "g", "\u00fc" * 80)),
+        generation_id_or_member_epoch=random.choice((-1,) * 9 + (1,)),
+        retention_time_ms=random.choice((-1, -1, 5000)),
+        topics=topics,
+    )
+    return request, random.choice((2, 7, 8, 9))
+
+
+async def history(directory, codec, use_general_path):
+    """Returns the responses, and everything that the commits have changed."""
+    directory.mkdir()
+    random, responses = Random(1), []
+    properties = {
+        "offset.metadata.max.bytes": "20",
+        "offsets.topic.num.partitions": "1",
+        "offsets.topic.compression.codec": codec,
+    }
+    async with mini_node(directory, properties) as node, connected(node) as client:
+        for name, partitions in ("a", 3), ("b", 3), (GROUP_METADATA_TOPIC, 1):
+            await node.create_topic(name, partitions)
+        groups, replica = node.services.groups, node.replicas.find(GROUP_METADATA_TOPIC, 0)
+        while not groups.active_shards():
+            await asyncio.sleep(0)
+        (shard,) = groups.active_shards()
+        if use_general_path:
+            shard.offsets._commit_encoded = lambda *_: None
+            groups._writer._append_unchanged = lambda *_: -1
+        for key, value in SETTINGS:
+            for setting in value, None:
+                await node.publish(
+                    ConfigRecord(resource_type=2, resource_name=GROUP_METADATA_TOPIC, name=key, value=setting)
+                )
+                for _ in range(20):
+                    responses.append(await client.ask(*random_commit(random), OffsetCommitResponse))
+        files = [bytes(segment.file().pread(segment.size, 0)) for segment in replica.log.segments]
+        counts = shard.store.committed.count, shard._end_offset, groups.counters.offset_commits
+        stats = replica.stats.messages_in, replica.stats.bytes_in, replica.stats.total_produce_requests
+        return responses, files, shard.hard_state(), counts, stats, groups.runtime_counters.records_written
+
+
+@pytest.mark.parametrize("codec", ["0", "3"])
+async def test_random_commits(tmp_path, monkeypatch, codec):
+    needs(native is not None, "the C extension (tools/build_native.py)")
+    monkeypatch.setattr(SystemClock, "wall_ms", lambda _: 1_800_000_000_000)
+    offsets, append_unchanged = [], CoordinatorLog._append_unchanged
+
+    def counted(*arguments):
+        offsets.append(append_unchanged(*arguments))
+        return offsets[-1]
+
+    monkeypatch.setattr(CoordinatorLog, "_append_unchanged", counted)
+    fast = await history(tmp_path / "fast", codec, use_general_path=False)
+    assert fast == await history(tmp_path / "general", codec, use_general_path=True)
+    assert (max(offsets) > 0) == (codec == "0")
+    codes = {each.error_code for response in fast[0] for topic in response.topics for each in topic.partitions}
+    assert {ErrorCode.NONE, ErrorCode.OFFSET_METADATA_TOO_LARGE, ErrorCode.UNKNOWN_SERVER_ERROR} <= codes
