@@ -210,11 +210,19 @@ class Coordinator:
         latest = self._writer.latest
         if latest is None or latest.header.is_clean_stop or set(latest.header.stale) != set(stale):
             return True
-        for key, new in partitions.items():
-            old = latest.partitions.get(key)
-            if old is None or (old != new and replace(old, leader_epoch=new.leader_epoch) != new):
-                return True
-        return not await self._writer.has_metadata(image)
+        has_changes = await compute_in_slices(_has_changes(latest.partitions, partitions), self._clock)
+        return has_changes or not await self._writer.has_metadata(image)
+
+
+def _has_changes(
+    before: Mapping[PartitionKey, PartitionBackup], after: Mapping[PartitionKey, PartitionBackup]
+) -> Generator[None, None, bool]:
+    for key, new in after.items():
+        old = before.get(key)
+        if old is None or (old != new and replace(old, leader_epoch=new.leader_epoch) != new):
+            return True
+        yield
+    return False
 
 
 def _digests(replies: Mapping[int, Reply]) -> dict[int, bytes]:

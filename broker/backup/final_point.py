@@ -35,7 +35,7 @@ async def write_final_point(context: BackupContext, writer: PointWriter, uploade
     known = {} if writer.latest is None else writer.latest.partitions
     final, others = _snapshots(context, image, known)
     snapshots = final | others
-    await in_slices(draft.plan({key: each.position for key, each in snapshots.items()}, {}), clock)
+    await in_slices(draft.plan({key: each.position() for key, each in snapshots.items()}, {}), clock)
     uploaded = await uploader.upload(writer.next_number, snapshots, draft.tasks())
     await in_slices(draft.apply(uploaded), clock)
     if uploaded.error:

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from broker.backup.messages import Position
 from broker.replication.replica import Replica
 from storage.backup.data_objects import RANGE_BYTES_MAX
+from storage.backup.points import PartitionKey
 from storage.files import File
 from storage.log import Log
 from storage.readable_log import floor_of
@@ -23,26 +26,42 @@ class Piece(NamedTuple):
     size: int
 
 
-class LogSnapshot(NamedTuple):
-    """The segments are those of the cut: later compaction may remove records in favour of ones after the cut."""
+class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
+    """The segments are those of the cut: later compaction may remove records in favour of ones after the cut.
 
-    position: Position
+    A cut takes one for each partition in a single loop iteration, so `of` only copies references.
+    """
+
     replica: Replica
     log: Log
+    leader_epoch: int
+    log_start_offset: int
+    tiered_end_offset: int
+    end_offset: int
     segments: Sequence[Segment]
     truncations: int
 
     @classmethod
     def of(cls, replica: Replica, leader_epoch: int, end_offset: int) -> LogSnapshot:
         log = replica.log
-        key = replica.topic_id, replica.topic_partition.partition
-        start_offset, tiered_end, clean_offset, size = log.local_start_offset, -1, -1, 0
-        if log.config.is_tiered:
-            start_offset, tiered_end = log.log_start_offset, min(max(log.tiered_end_offset, start_offset), end_offset)
+        tiered_end = log.tiered_end_offset if log.config.is_tiered else -1
+        return cls(
+            replica, log, leader_epoch, log.log_start_offset, tiered_end, end_offset, log.segments, log.truncations
+        )
+
+    @property
+    def key(self) -> PartitionKey:
+        return self.replica.topic_id, self.replica.topic_partition.partition
+
+    def position(self) -> Position:
+        log, local_start = self.log, max(self.log_start_offset, self.segments[0].base_offset)
+        start_offset, tiered_end, clean_offset, size = local_start, -1, -1, 0
+        if self.tiered_end_offset >= 0:
+            start_offset = self.log_start_offset
+            tiered_end = min(max(self.tiered_end_offset, local_start), self.end_offset)
         if log.config.is_compacted or log.first_dirty_offset is not None:
-            clean_offset, size = log.first_dirty_offset or 0, log.size_bytes
-        position = Position(key, leader_epoch, start_offset, end_offset, tiered_end, clean_offset, size)
-        return cls(position, replica, log, log.segments, log.truncations)
+            clean_offset, size = log.first_dirty_offset or 0, sum(each.size for each in self.segments)
+        return Position(self.key, self.leader_epoch, start_offset, self.end_offset, tiered_end, clean_offset, size)
 
     @property
     def is_valid(self) -> bool:
@@ -56,7 +75,7 @@ class LogSnapshot(NamedTuple):
     def divergence(self, last_offset: int, last_epoch: int) -> int:
         """Compares the log with a backup that ends with this offset and epoch. Returns -1 if the log continues it, and
         otherwise an offset from which on they differ."""
-        end_offset = self.position.end_offset
+        end_offset = self.end_offset
         if last_offset < end_offset and self.epoch_at(last_offset) == last_epoch:
             return -1
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)

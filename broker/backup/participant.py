@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -56,7 +56,7 @@ class Participant:
                 return Reply(error="another coordinator has begun a backup point")
             case Resume():
                 was_paused = self._resume()
-                positions = [each.position for each in self._snapshots]
+                positions = await self._positions(self._snapshots)
                 return Reply(was_paused=was_paused, positions=positions, digest=_digest(positions))
             case Upload():
                 return await self._wait_for_upload(call)
@@ -64,16 +64,19 @@ class Participant:
     async def _poll(self, call: Poll) -> Reply:
         if call.url != str(self._store.location):
             return Reply(error=f"its barnabas.backup.url is {self._store.location}, not {call.url}")
+        return Reply(digest=_digest(await self._positions(_snapshots(list(self._replicas)))))
+
+    async def _positions(self, snapshots: Iterable[LogSnapshot]) -> list[Position]:
         positions: list[Position] = []
         slicer = TimeSlicer(self._clock)
-        for some in portions(list(self._replicas), 256):
-            positions += [each.position for each in _snapshots(some)]
+        for some in portions(snapshots, 256):
+            positions += [each.position() for each in some]
             await slicer.pause()
-        return Reply(digest=_digest(positions))
+        return positions
 
     def _pause(self, call: Pause) -> Reply:
         self.drop_cut()
-        self._cut, self._snapshots = call.cut, _snapshots(self._replicas)
+        self._cut, self._snapshots = call.cut, list(_snapshots(self._replicas))
         if call.limit_ms > 0:
             self._replicas.pause_high_watermarks()
             limit_s = min(call.limit_ms, PAUSE_MS_MAX) / 1000
@@ -91,7 +94,7 @@ class Participant:
 
     async def _wait_for_upload(self, call: Upload) -> Reply:
         if self._upload is None:
-            snapshots = {each.position.key: each for each in self._snapshots}
+            snapshots = {each.key: each for each in self._snapshots}
             if any(task.key not in snapshots for task in call.tasks):
                 return Reply(error="it is asked to upload a partition that is not in its cut")
             self._snapshots = []
@@ -119,14 +122,14 @@ class Participant:
         self._cut, self._snapshots, self._upload = None, [], None
 
 
-def _snapshots(replicas: Iterable[Replica]) -> list[LogSnapshot]:
+def _snapshots(replicas: Iterable[Replica]) -> Iterator[LogSnapshot]:
     """A new leader is left out until its high watermark has reached its epoch: before that, the previous leader may
     have committed more."""
-    return [
+    return (
         LogSnapshot.of(replica, state.leader_epoch, replica.log.high_watermark)
         for replica in replicas
         if (state := replica.state).is_leader and replica.log.high_watermark >= (state.leader_epoch_start_offset or 0)
-    ]
+    )
 
 
 def _digest(positions: list[Position]) -> bytes:

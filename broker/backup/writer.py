@@ -167,13 +167,13 @@ class PointWriter:
                 metadata_timestamp_ms=image.provenance.append_timestamp_ms,
                 incarnations=tuple(broker.incarnation_id for broker in image.cluster.brokers.values()),
             )
-        epochs = (partition.leader_epoch for _, _, partition in image.topics.partitions())
+        highest_epoch = await self._executor.run(_highest_leader_epoch, image)
         return replace(
             header,
             number=number,
             oldest=header.oldest if self._next_oldest is None else self._next_oldest.number,
             time_ms=max(header.time_ms, time_ms),
-            highest_leader_epoch=max(header.highest_leader_epoch, max(epochs, default=0)),
+            highest_leader_epoch=max(header.highest_leader_epoch, highest_epoch),
             next_producer_id=max(header.next_producer_id, image.producer_ids.next_producer_id),
             is_clean_stop=is_clean_stop,
             stale=stale,
@@ -216,6 +216,10 @@ class PointWriter:
     def close(self) -> None:
         if self._deletion is not None:
             self._deletion.cancel()
+
+
+def _highest_leader_epoch(image: MetadataImage) -> int:
+    return max((partition.leader_epoch for _, _, partition in image.topics.partitions()), default=0)
 
 
 def _encode(before: BackupState | None, state: BackupState) -> tuple[BackupState, bytes]:

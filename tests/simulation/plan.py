@@ -156,7 +156,7 @@ def _with_backup(seed: int, plan: Plan) -> Plan:
     return replace(
         plan,
         producers=1,
-        think_s=0.5,
+        think_s=1.5,
         transactors=int(kind != 1),
         copiers=int(kind == 0),
         tables=int(kind == 1),

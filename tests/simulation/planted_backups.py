@@ -17,6 +17,7 @@ from tests.simulation.plan import BACKUP_PROPERTIES
 from tests.simulation.planting import Bug
 
 CHANGES: Final = {"properties": BACKUP_PROPERTIES, "transactors": 2, "faults": 5}
+FREQUENT_POINTS: Final = {**BACKUP_PROPERTIES, "barnabas.backup.interval.ms": "200"}
 
 
 def _no_pause() -> AbstractContextManager[Any]:
@@ -52,7 +53,10 @@ def _epochs_not_raised() -> AbstractContextManager[Any]:
 
 
 BACKUP_BUGS: Final = (
-    Bug("cut-without-pause", "brokers report their offsets one after another", _no_pause, ("reset",), changes=CHANGES),
+    Bug(
+        "cut-without-pause", "brokers report their offsets one after another", _no_pause, ("slow_links",),
+        changes={**CHANGES, "partitions": 3, "faults": 8, "properties": FREQUENT_POINTS},
+    ),
     Bug(
         "compacted-range-alone", "a range that compaction has thinned out is added to older ones",
         _compacted_range_alone, ("store_outage",),

@@ -91,7 +91,7 @@ CAUGHT_BY: Final = {
     "updates-forgotten": 1,
     "snapshots-pruned": 4,
     "deposed-leaders-write": 2,
-    "cut-without-pause": 1,
+    "cut-without-pause": 2,
     "compacted-range-alone": 1,
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
