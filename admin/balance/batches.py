@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from admin.balance.layout import Moves
+from admin.balance.observe import free_bytes
+from client.log_dirs import Directory
 
 PARTITIONS_MAX: Final = 200
 """Limits the work that one batch causes for the controller, and the length of the throttle settings."""
@@ -14,22 +17,49 @@ SMALL_BYTES: Final = 1_000_000
 """A smaller partition is copied by one fetch, so it does not count against a broker's limit."""
 
 
-def next_batch(moves: Moves, free_bytes: Mapping[tuple[int, str], float], per_broker: int) -> Moves:
-    """Returns moves whose copies fit into the directories now, with at most `per_broker` for each receiving broker.
+@dataclass(eq=False)
+class Disk:
+    free_bytes: float
+
+
+def find_disks(
+    directories: Iterable[Directory], hosts: Mapping[int, str], max_disk_usage: float
+) -> dict[tuple[int, str], Disk]:
+    """Returns the disk of each online directory, by broker and path.
+
+    The protocol does not identify disks. Directories on one host count as one disk if their capacity is the same and
+    their free space nearly so, as for the nodes of `serve --processes`. A wrong guess only makes batches smaller.
+    """
+    found = {}
+    known: defaultdict[tuple[str, int | None], list[Disk]] = defaultdict(list)
+    for each in directories:
+        if not each.error:
+            free, similar = free_bytes(each, max_disk_usage), known[hosts[each.broker], each.total_bytes]
+            disk = next((one for one in similar if abs(one.free_bytes - free) <= (each.total_bytes or 0) / 1000), None)
+            if disk is None:
+                similar.append(disk := Disk(free))
+            found[each.broker, each.path] = disk
+    return found
+
+
+def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: int) -> Moves:
+    """Returns moves whose copies fit on the disks now, with at most `per_broker` for each receiving broker.
 
     The smallest go first. A batch then has similar sizes, so it seldom waits for one large copy, and most partitions
     of a dead broker are safe again early.
     """
-    free = dict(free_bytes)
+    added: Counter[Disk] = Counter()
     copies: Counter[int] = Counter()
     batch: Moves = {}
     for partition, move in sorted(moves.items(), key=lambda item: item[1].size):
-        targets = move.directories.items()
-        if all(copies[broker] < per_broker and move.size <= free.get((broker, path), -1) for broker, path in targets):
+        if any(target not in disks or copies[target[0]] >= per_broker for target in move.directories.items()):
+            continue
+        targets = [disks[each] for each in move.directories.items()]
+        if all(added[disk] + move.size * targets.count(disk) <= disk.free_bytes for disk in targets):
             batch[partition] = move
-            for broker, path in targets:
-                copies[broker] += move.size >= SMALL_BYTES
-                free[broker, path] -= move.size
+            copies.update(move.directories.keys() if move.size >= SMALL_BYTES else ())
+            for disk in targets:
+                added[disk] += move.size
             if len(batch) == PARTITIONS_MAX:
                 break
     return batch

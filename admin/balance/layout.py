@@ -49,6 +49,8 @@ class Partition(NamedTuple):
     leader: int | None
     is_pinned: bool = False
     """Whether a plan must leave it as it is."""
+    can_relocate: bool = True
+    """Whether its replicas can move between the log directories of a broker."""
 
 
 class Layout(NamedTuple):

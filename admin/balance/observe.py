@@ -26,6 +26,10 @@ class Observation(NamedTuple):
     """The topics that brokers store, but that are missing from the metadata: this user may not describe them, or they
     were just deleted."""
 
+    @property
+    def alive(self) -> set[int]:
+        return {broker for broker, each in self.layout.brokers.items() if each.is_alive}
+
 
 def observe(client: Client, max_disk_usage: float) -> Observation:
     """`max_disk_usage` is the share of a disk that a plan may fill. Raises ClientError."""

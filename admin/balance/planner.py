@@ -94,6 +94,12 @@ class _Planner:
         }
         """The free bytes of each usable directory, by broker and path."""
         self._brokers = list(self._free)
+        self._degraded = {
+            broker
+            for broker, each in layout.brokers.items()
+            if any(one.is_offline for one in each.directories.values())
+        }
+        """A broker starts no move between its directories while one of them is offline."""
         self._bytes: Counter[int] = Counter()
         self._counts: Counter[int] = Counter()
         for each in self.partitions:
@@ -177,7 +183,7 @@ class _Planner:
             (
                 each,
                 paths.index(self._paths[each][broker]),
-                is_movable(each, broker) and (self._can_relocate(broker) or self.is_added(each, broker)),
+                is_movable(each, broker) and (self.is_added(each, broker) or self._can_relocate(each, broker)),
             )
             for each in held
         ]
@@ -205,7 +211,7 @@ class _Planner:
             used = [racks.get(broker) for broker in replicas]
             if used.count(racks[target]) >= used.count(racks[source]):
                 return False
-        if not self.is_added(partition, target) and not self._can_relocate(target):
+        if not self.is_added(partition, target) and not self._can_relocate(partition, target):
             old = self.partitions[partition]  # It returns to its broker, and so has to return to its directory.
             return old.size <= self._free[target].get(old.directories.get(target, ""), -1)
         return self._has_space(partition, target)
@@ -214,7 +220,9 @@ class _Planner:
 
     def relocate(self, partition: int, broker: int) -> bool:
         """Moves a replica to another directory of its broker, if that is possible."""
-        is_possible = broker in self._free and self._can_relocate(broker) and self._has_space(partition, broker)
+        is_possible = (
+            broker in self._free and self._can_relocate(partition, broker) and self._has_space(partition, broker)
+        )
         if is_possible:
             self._set_directory(partition, broker, self._choose_directory(partition, broker))
         return is_possible
@@ -252,9 +260,8 @@ class _Planner:
     def _has_space(self, partition: int, broker: int) -> bool:
         return self.partitions[partition].size <= max(self._free[broker].values())
 
-    def _can_relocate(self, broker: int) -> bool:
-        """A broker starts no move between its directories while one of them is offline."""
-        return not any(each.is_offline for each in self._layout.brokers[broker].directories.values())
+    def _can_relocate(self, partition: int, broker: int) -> bool:
+        return self.partitions[partition].can_relocate and broker not in self._degraded
 
     def _choose_directory(self, partition: int, broker: int) -> str:
         old, free = self.partitions[partition], self._free[broker]

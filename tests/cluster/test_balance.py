@@ -154,6 +154,9 @@ def test_a_cluster_is_balanced_and_shrinks_to_one_node(tmp_path):
         }
         cluster.nodes[2].kill()
         wait_until(lambda: voters(bootstrap) == {1})
+        await_brokers(bootstrap, {1})
+        for advice in done.errors.splitlines()[-1].split("`")[1::2]:
+            rows_of(bootstrap, f"{advice.removeprefix('barnabas ')} -y")
         assert len(read_values(bootstrap, "t", 6)) == 12
 
 
@@ -214,6 +217,32 @@ def test_a_controller_that_joins_automatically_loses_its_vote_once_it_has_stoppe
         await_brokers(bootstrap, {1, 2})
         assert "has no replicas and no vote" in succeed(bootstrap, "decommission 3").errors
         assert voters(bootstrap) == {1, 2}
+
+
+def test_a_directory_is_emptied_after_a_killed_run_and_despite_a_long_name(tmp_path):
+    cluster = Cluster(tmp_path, [COMBINED, BROKER], is_static=True)
+    second = add_second_directory(cluster.nodes[1])
+    with running_cluster(cluster):
+        bootstrap = cluster.nodes[1].bootstrap
+        await_brokers(bootstrap, {1, 2})
+        assert "fixed set of voters" in refusal(bootstrap, "decommission 1")
+        for topic in ("t", "n" * 240):
+            rows_of(bootstrap, f"topic create {topic} -p 4 -r 2")
+            reassign(bootstrap, f"{topic} --brokers 1 --replicas 1")
+        fill(bootstrap, "t", 4, 40)
+        with started(bootstrap, f"decommission 1 --dir {second} --throttle 10KB"):
+            wait_until(lambda: list(cluster.nodes[1].data.glob("*-future")), "a copy has begun")
+        assert throttles(bootstrap) == {("1", DIRECTORY_RATE): "7613"}
+
+        own_lists = {("n" * 240, LEADER_REPLICAS): "*"}
+        rows_of(bootstrap, f"config set topic {'n' * 240} {LEADER_REPLICAS}=*")
+        wait_until(lambda: own_lists.items() <= throttles(bootstrap).items())
+        done = succeed(bootstrap, f"decommission 1 --dir {second}")
+        assert "are set already" in done.errors and "is empty" in done.errors
+        assert replica_counts(bootstrap) == {1: 6, 2: 2}
+        wait_until(lambda: throttles(bootstrap) == own_lists, "only the user's throttle stays")
+        assert len(read_values(bootstrap, "t", 4)) == 160
+        assert "still votes" in succeed(bootstrap, "decommission 1 --keep-vote").errors
 
 
 @pytest.mark.long

@@ -120,6 +120,8 @@ class _Decommission:
         after = apply_moves(layout, moves)
         if fewer := [name for name in moves if _count_racks(after, name) < _count_racks(layout, name)]:
             say(f"WARN No other rack is left for {some_of(fewer)}, so two replicas will share one.")
+        if found.running:
+            say(f"{some_of(sorted(found.running))} will be planned once the running moves have ended.")
         if offline := [name for name in self._remaining(found) if layout.partitions[name].leader is None]:
             say(f"WARN {some_of(offline)} cannot be moved without a leader.")
         return moves
@@ -137,16 +139,15 @@ class _Decommission:
         ]
 
     def _can_progress(self, found: Observation) -> bool:
-        alive = {broker for broker, each in found.layout.brokers.items() if each.is_alive}
         return bool(self._doomed_moves(found)) or any(
             found.layout.partitions[name].leader is not None
-            and not (name in found.running and missing_brokers(found.running[name], alive))
+            and not (name in found.running and missing_brokers(found.running[name], found.alive))
             for name in self._remaining(found)
         )
 
     def _doomed_moves(self, found: Observation) -> list[TopicPartition]:
         """Returns the reassignments to a leaving broker that is down. They can never end."""
-        dead = set(self._nodes) - {broker for broker, each in found.layout.brokers.items() if each.is_alive}
+        dead = set(self._nodes) - found.alive
         return sorted(name for name, move in found.running.items() if dead.intersection(move.added))
 
     def _cancel(self, partitions: Collection[TopicPartition]) -> None:
@@ -189,8 +190,8 @@ class _Decommission:
         unregister += [command("cluster", "unregister", str(node), "--controller")] if node in votes.removed else []
         if self._directory is not None:
             text = (
-                f"{self._directory} on broker {node} is empty. To remove it, run `{uncordon}`, take it out of "
-                "log.dirs, and restart the broker."
+                f"{self._directory} on broker {node} is empty. To remove it, take it out of log.dirs, restart the "
+                f"broker, and then run `{uncordon}` at once."
             )
             if self._directory == self._metadata_directory(node):
                 text += " It still has the metadata log: move __cluster_metadata-0 while the broker is stopped."

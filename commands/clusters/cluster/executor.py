@@ -13,9 +13,9 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from admin.balance.batches import next_batch
+from admin.balance.batches import find_disks, next_batch
 from admin.balance.layout import Layout, Moves
-from admin.balance.observe import Observation, all_directories, free_bytes, observe, running_moves
+from admin.balance.observe import Observation, all_directories, largest_sizes, observe, running_moves
 from admin.quantities import pluralize, size_text
 from client.advice import command
 from client.client import Client
@@ -38,6 +38,8 @@ PROPAGATION_S: Final = 15.0
 """How long the brokers may take to report the result of a move."""
 DELETION_S: Final = 120.0
 """How long to wait for the space of moved replicas. Brokers delete them after file.delete.delay.ms, 60 s by default."""
+_CANNOT_RELOCATE: Final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION)
+"""The topic's name is too long for the name of the copy, or the broker does not move this kind of log."""
 
 
 class MoveError(ClientError):
@@ -51,10 +53,16 @@ class Executor:
         self._per_broker: int = options.batch
         self._max_disk_usage: float = options.max_disk_usage
         self._warned: set[int] = set()
+        self._unrelocatable: set[TopicPartition] = set()
+        """The partitions that brokers refuse to move between their directories."""
         self.attempts = Attempts()
 
     def observe(self) -> Observation:
-        return retry(self._client, lambda: observe(self._client, self._max_disk_usage))
+        found = retry(self._client, lambda: observe(self._client, self._max_disk_usage))
+        partitions = dict(found.layout.partitions)
+        self._unrelocatable &= partitions.keys()
+        partitions |= {name: partitions[name]._replace(can_relocate=False) for name in self._unrelocatable}
+        return found._replace(layout=Layout(found.layout.brokers, partitions))
 
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
         """Removes the throttles that no running move needs, including the ones of an earlier run.
@@ -65,10 +73,11 @@ class Executor:
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
 
     def run(self, layout: Layout, moves: Moves) -> bool:
-        """Returns False if the cluster has changed, so that a new plan is needed. Raises ClientError."""
+        """Returns False if moves were dropped or rejected, so that a new plan is needed. Raises ClientError."""
         client = self._client
         alive = {broker for broker, each in layout.brokers.items() if each.is_alive}
-        pending, done, is_complete = dict(moves), {}, True
+        pending = dict(moves)
+        done: Moves = {}
         with self._cleanup():
             retry(client, lambda: throttle.change_rate(client, self._rate))
             self._wait_for_others()
@@ -81,7 +90,6 @@ class Executor:
                     for name, move in pending.items()
                     if name in present and present[name].replicas == move.before and present[name].leader is not None
                 }
-                is_complete &= len(valid) == len(pending)
                 batch = self._next_batch(valid)
                 pending = {name: move for name, move in valid.items() if name not in batch}
                 done |= self._run_batch(batch)
@@ -89,7 +97,7 @@ class Executor:
                 say(f"Moved {len(done):,} of {pluralize(len(moves), 'partition')}, and copied {copied} of {total}.")
                 if pending:
                     self._wait_for_others()
-        return is_complete
+        return len(done) == len(moves)
 
     @contextmanager
     def _cleanup(self) -> Iterator[None]:
@@ -127,9 +135,14 @@ class Executor:
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
         while True:
-            directories = retry(self._client, lambda: self._directories(()))
-            free = {(each.broker, each.path): free_bytes(each, limit) for each in directories if not each.error}
-            batch = next_batch(moves, free, self._per_broker)
+            directories = retry(self._client, lambda: self._directories(moves))
+            hosts = {node.id: node.address.host for node in self._client.view().nodes.values()}
+            sizes = largest_sizes(directories)  # Partitions grow while a plan runs.
+            current = {name: move._replace(size=sizes.get(name, move.size)) for name, move in moves.items()}
+            batch = {
+                name: moves[name]
+                for name in next_batch(current, find_disks(directories, hosts, limit), self._per_broker)
+            }
             if batch or not moves:
                 return batch
             if time.monotonic() > until:
@@ -148,7 +161,9 @@ class Executor:
                 say(f"WARN Broker {broker} has a throttle of its own, which applies instead of {size_text(rate)}/s.")
         refused = retry(client, lambda: self._start(batch))
         for name, error in refused.items():
-            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was just deleted.
+            if error.code in _CANNOT_RELOCATE and batch[name].relocated:
+                self._unrelocatable.add(name)
+            elif error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was just deleted.
                 self.attempts.fail(str(name), error)
         started = {name: move for name, move in batch.items() if name not in refused}
         wait(client, started)
@@ -165,7 +180,10 @@ class Executor:
         for broker in sorted(receivers & client.view().nodes.keys()):
             paths = {name: move.directories[broker] for name, move in batch.items() if broker in move.directories}
             for name, error in move_to_directories(client, broker, paths).items():
-                if broker in batch[name].before or error.code != ErrorCode.REPLICA_NOT_AVAILABLE:
+                if broker in batch[name].before or error.code not in (
+                    ErrorCode.REPLICA_NOT_AVAILABLE,
+                    *_CANNOT_RELOCATE,
+                ):
                     refused[name] = error
         wanted = {name: move.after for name, move in batch.items() if move.after != move.before and name not in refused}
         return refused | (reassign(client, wanted, keeps_replication_factor=True) if wanted else {})

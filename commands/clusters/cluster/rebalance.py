@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Collection
-from typing import NoReturn
+from typing import Final, NoReturn
 
 from admin.balance.layout import Layout, Moves, apply_moves, broker_loads, cordon, pin
 from admin.balance.observe import Observation
@@ -21,11 +21,11 @@ from client.exits import OK
 from client.listing import some_of
 from commands.clusters.arguments import client_of, usage_error
 from commands.clusters.cluster.executor import ROUNDS_MAX, Executor, MoveError
-from commands.clusters.cluster.monitor import say
+from commands.clusters.cluster.monitor import missing_brokers, say
 from commands.clusters.cluster.plan_output import describe_moves, show_plan
 from commands.terminal.questions import confirm
 
-INTERVAL_S = 60.0
+INTERVAL_S: Final = 60.0
 
 
 def run(options: argparse.Namespace) -> int:
@@ -49,9 +49,10 @@ def run(options: argparse.Namespace) -> int:
             later = "Wait for the running moves, and then rebalance?"
             confirm(f"Move {describe_moves(moves, options)}?" if moves else later, options.yes)
         for _ in range(ROUNDS_MAX):
-            if (executor.run(found.layout, moves) and not found.running) or executor.attempts.code:
+            has_waited = any(not missing_brokers(move, found.alive) for move in found.running.values())
+            if (executor.run(found.layout, moves) and not has_waited) or executor.attempts.code:
                 return executor.attempts.code
-            say("The cluster has changed, so here is a new plan.")
+            say("Planning again, for the cluster as it is now.")
             found = executor.observe()
             moves = _plan(client, found, options)
     raise MoveError("The cluster keeps changing. Is another tool moving partitions?")
@@ -70,9 +71,8 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
 def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
     """Raises MoveError if a broker with replicas is down: its return would undo the balance."""
     layout = found.layout
-    alive = {broker for broker, each in layout.brokers.items() if each.is_alive}
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}
-    if down := sorted(holding - alive - set(excluded)):
+    if down := sorted(holding - found.alive - set(excluded)):
         remove = command("cluster", "decommission", *map(str, down))
         raise MoveError(f"Broker {some_of(down)} is down. Start it, or rebuild its replicas elsewhere: `{remove}`")
     return pin(cordon(layout, excluded), found.out_of_sync)

@@ -9,10 +9,11 @@ from random import Random
 
 import pytest
 
-from admin.balance.batches import PARTITIONS_MAX, next_batch
+from admin.balance.batches import PARTITIONS_MAX, find_disks, next_batch
 from admin.balance.layout import Broker, Layout, LogDir, Move, Partition, PlanError, apply_moves, cordon, pin
 from admin.balance.planner import plan_decommission, plan_rebalance
 from admin.balance.watch import CHECKS, COOLDOWN_CHECKS, WatchPolicy
+from client.log_dirs import Directory
 from protocol.ids import TopicPartition
 from tests.support.layouts import GB, random_layout
 
@@ -36,6 +37,8 @@ def any_layout(random):
     )
     if random.random() < 0.2:
         layout = cordon(layout, [random.randint(1, brokers)], random.choice([None, "/disk0"]))
+    for name, each in layout.partitions.items():
+        layout.partitions[name] = each._replace(can_relocate=random.random() > 0.05)
     return pin(layout, [name for name in layout.partitions if random.random() < 0.03])
 
 
@@ -49,6 +52,7 @@ def checked(layout, moves, leaving=()):
     for name, move in moves.items():
         old = layout.partitions[name]
         assert not old.is_pinned
+        assert old.can_relocate or not move.relocated
         assert move.before == old.replicas
         assert len(set(move.after)) == len(move.after) == len(old.replicas)
         before, after = ({layout.brokers[broker].rack for broker in each} for each in (move.before, move.after))
@@ -76,10 +80,6 @@ def sizes(layout):
 def counts(layout, topic=None, *, of_leaders=False):
     own = [each for name, each in layout.partitions.items() if topic in (None, name.topic)]
     return [sum(broker in each.replicas[: 1 if of_leaders else None] for each in own) for broker in layout.brokers]
-
-
-def spread(values):
-    return max(values) - min(values)
 
 
 def copied(moves):
@@ -116,6 +116,8 @@ def test_a_decommission_is_safe_and_moves_only_the_replicas_that_must():
                 for one in layout.brokers.values()
                 for each in one.directories.values()
             )
+            if not all(each.can_relocate for each in layout.partitions.values()):
+                usable = set(usable) - set(leaving)
             assert factor > len(usable) or (has_small_disks and "free" in str(error)), seed
             continue
         outcomes["planned"] += 1
@@ -154,7 +156,7 @@ def test_the_fullest_broker_ends_within_a_tenth_of_the_mean():
             moves = plan_rebalance(layout)
             after = checked(layout, moves)
             assert max(sizes(after)) <= 1.1 * mean, seed
-            assert spread(counts(after, of_leaders=True)) <= max(0.1 * len(layout.partitions) / len(layout.brokers), 2)
+            assert max(counts(after, of_leaders=True)) <= 1.1 * len(layout.partitions) / len(layout.brokers) + 1, seed
             least = sum(max(each - mean, 0) for each in sizes(layout))
             assert copied(moves) <= 1.5 * least + mean / 2, seed
     assert tried > len(SEEDS) / 6
@@ -249,10 +251,16 @@ def test_a_batch_is_limited_per_broker_by_free_space_and_in_total():
     def moves(count, size):
         return {TopicPartition("a", n): Move([9], [n % 2], size, {n % 2: "/d"}) for n in range(count)}
 
-    plenty = {(0, "/d"): math.inf, (1, "/d"): math.inf}
-    assert len(next_batch(moves(20, GB), plenty, 3)) == 6
-    assert len(next_batch(moves(20, GB), {(0, "/d"): 2.5 * GB}, 3)) == 2
-    assert len(next_batch(moves(500, 0), plenty, 3)) == PARTITIONS_MAX
+    def disks(*usable, hosts="ab"):
+        directories = [Directory(broker, "/d", 0, 100 * GB, each, {}) for broker, each in enumerate(usable)]
+        return find_disks(directories, dict(enumerate(hosts)), 0.5)
+
+    assert len(next_batch(moves(20, GB), disks(99 * GB, 99 * GB), 3)) == 6
+    assert len(next_batch(moves(500, 0), disks(99 * GB, 99 * GB), 3)) == PARTITIONS_MAX
+    assert len(next_batch(moves(20, GB), disks(52 * GB), 3)) == 2
+    assert len(next_batch(moves(20, GB), disks(52 * GB, 52 * GB + 1), 3)) == 4
+    assert len(next_batch(moves(20, GB), disks(52 * GB, 52 * GB + 1, hosts="aa"), 3)) == 2, "they share a disk"
+    assert len(next_batch(moves(20, GB), disks(51 * GB, 99 * GB, hosts="aa"), 3)) == 4
 
 
 def resized(layout, size_of):

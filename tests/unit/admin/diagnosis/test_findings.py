@@ -365,3 +365,22 @@ def test_an_internal_topic_that_follows_the_offsets_topic(is_barnabas, is_set):
     grown.topics = [msgspec.structs.replace(each, name="__transaction_state") for each in grown.topics[:1]]
     (text,) = configure(grown)
     assert ("It followed offsets.topic.replication.factor" in text) == follows
+
+
+def test_an_empty_broker_points_to_a_rebalance_unless_it_is_cordoned() -> None:
+    snapshot = healthy()
+    snapshot.brokers.append(broker(4))
+    (found,) = findings(snapshot)
+    assert (found.severity, found.text) == (Severity.NOTE, "broker 4 has no replicas")
+    assert "barnabas cluster rebalance --dry-run" in found.remedy
+    at(snapshot, 4).log_dirs[0].is_cordoned = True
+    assert kinds(snapshot) == {"broker-cordoned"}
+
+
+@pytest.mark.parametrize(("partitions", "expected"), [(3, {"cluster-unbalanced"}), (1, set())])
+def test_an_overloaded_broker_is_a_finding_only_if_a_plan_helps(partitions: int, expected: set[str]) -> None:
+    snapshot = healthy()
+    snapshot.topics.append(large := topic("large", partitions=partitions))
+    for each in large.partitions:
+        each.leader, each.replicas, each.isr, each.size_bytes = 1, [1], [1], GB
+    assert kinds(snapshot) == expected

@@ -11,7 +11,7 @@ from broker.metadata.image import MetadataImage, ResourceType
 from broker.metadata.image_records import VersionedRecord
 from protocol.metadata.configs import ConfigRecord
 from protocol.metadata.topics import PartitionChangeRecord, RemoveTopicRecord
-from protocol.throttled_replicas import FOLLOWER_REPLICAS, LEADER_REPLICAS, MARK, RATES
+from protocol.throttled_replicas import FOLLOWER_REPLICAS, KEEPS_RATES, LEADER_REPLICAS, MARK, RATES
 from tests.support.controller import cluster, image_of, partition_record, replayed, topic_records, uuid
 
 
@@ -76,3 +76,9 @@ def test_the_throttle_of_a_topic_that_is_deleted_leaves_the_brokers() -> None:
 @pytest.mark.parametrize("leaders", ["0:1,1:1", "*", ""])
 def test_what_a_user_has_set_stays(leaders: str) -> None:
     assert gone(moving(*throttled("a", leaders, "0:3,1:3")), ended(0, 1)) == set()
+
+
+def test_a_broker_keeps_the_rates_that_a_user_has_set() -> None:
+    assert gone(moving(*throttled("a", f"0:1,1:1,{KEEPS_RATES}1", "0:3,1:3")), ended(0, 1)) == {"a", "3"}
+    both = f"0:1,1:1,{KEEPS_RATES}1,{KEEPS_RATES}3"
+    assert gone(moving(*throttled("a", both, "0:3,1:3")), ended(0, 1)) == {"a"}
