@@ -5,27 +5,28 @@ from __future__ import annotations
 import re
 import textwrap
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 
 
-def _find(path: Path, name: str) -> re.Match[str]:
-    found = re.search(rf"<!-- generated: {re.escape(name)} -->\n(.*?)<!-- end -->", path.read_text(), re.DOTALL)
-    if found is None:
-        raise LookupError(f"{path} has no generated section {name!r}")
-    return found
+class Section(NamedTuple):
+    page: Path
+    """Relative to the repository's root."""
+    name: str
+    text: str
+
+    def applied(self, root: Path = ROOT) -> str:
+        """Returns the page's text with this section in it."""
+        page = (root / self.page).read_text()
+        found = re.search(rf"<!-- generated: {re.escape(self.name)} -->\n(.*?)<!-- end -->", page, re.DOTALL)
+        if found is None:
+            raise LookupError(f"{self.page} has no generated section {self.name!r}")
+        return f"{page[: found.start(1)]}\n{self.text}\n\n{page[found.end(1) :]}"
+
+    def write(self, root: Path = ROOT) -> None:
+        (root / self.page).write_text(self.applied(root))
 
 
-def read_section(path: Path, name: str) -> str:
-    return _find(path, name)[1].strip()
-
-
-def replace_section(path: Path, name: str, text: str) -> None:
-    found = _find(path, name)
-    path.write_text(f"{found.string[: found.start(1)]}\n{text}\n\n{found.string[found.end(1) :]}")
-
-
-def wrap(text: str, *, bullet: bool = False) -> str:
-    first, later = ("- ", "  ") if bullet else ("", "")
-    return textwrap.fill(text, 120, initial_indent=first, subsequent_indent=later, break_on_hyphens=False)
+def wrap(text: str) -> str:
+    return textwrap.fill(text, 120, break_on_hyphens=False)

@@ -72,7 +72,8 @@ def commit() -> str:
         done = subprocess.run(["git", *words], capture_output=True, text=True, cwd=DATA.parent, check=False)
         return done.stdout.strip()
 
-    changed = git("status", "--porcelain", "--untracked-files=no", ":!/bench/*.json", ":!/bench/*.md")
+    written = ("bench/*.json", "bench/*.md", "README.md", "docs/performance.md")
+    changed = git("status", "--porcelain", "--untracked-files=no", *(f":!/{pattern}" for pattern in written))
     return (git("describe", "--always") or "unknown") + ("-dirty" if changed else "")
 
 
@@ -93,6 +94,12 @@ class Results:
         return (
             known is not None and known["commit"] == commit() and known["rounds"] >= rounds and known["scale"] >= scale
         )
+
+    def conditions(self, row: str) -> Conditions:
+        return Conditions(**{key: value for key, value in self._rows[row].items() if key != "measured"})
+
+    def median(self, row: str, server: str, figure: str) -> float:
+        return float(statistics.median(self._rows[row]["measured"][server][figure]))
 
     def put(self, row: Row, conditions: Conditions, measured: Mapping[str, Rounds]) -> None:
         self._rows[row.name] = {**asdict(conditions), "measured": measured}

@@ -1,9 +1,10 @@
 """Side by side with Apache Kafka: rounds alternate, both servers are warm, medians and spread are reported.
 
-    python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--resume] [--write] [--list]
+    python -m bench.run [--rows TEXT ... | --headline] [--rounds N] [--scale F] [--resume] [--write] [--list]
 
-With `--write`, each row is stored in bench/results.json as soon as it is measured, and bench/RESULTS.md is regenerated.
-So a long run can be interrupted, and continued with `--resume`, which skips the rows already measured at this commit.
+With `--write`, each row is stored in bench/results.json as soon as it is measured, and bench/RESULTS.md and the
+figures in README.md and docs/performance.md are regenerated. So a long run can be interrupted, and continued with
+`--resume`, which skips the rows already measured at this commit.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from bench import headline
 from bench.client import Client
 from bench.clusters import Cluster
 from bench.results import PAGE, Conditions, Results, median_and_spread
@@ -102,6 +104,13 @@ def _chosen(texts: Sequence[str]) -> list[Row]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rows", nargs="*", default=[], help="only rows of these names, or with these texts in them")
+    parser.add_argument(
+        "--headline",
+        action="store_const",
+        dest="rows",
+        const=headline.ROWS,
+        help="only the rows of docs/performance.md",
+    )
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--scale", type=float, default=1.0, help="fraction of the full amount of data a round")
     parser.add_argument("--resume", action="store_true", help="leave out rows that were measured at this commit")
@@ -124,6 +133,8 @@ def main() -> int:
         if options.write:
             results.put(row, conditions, measured)
             PAGE.write_text(results.page([*rows(), MEMORY_AFTER]))
+            for section in headline.sections(results):
+                section.write()
 
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-", dir=options.directory) as name:
         directory = Path(name)

@@ -32,8 +32,9 @@ from tests.support.node import ROOT
 ROW_OVERHEAD_S: Final = 1.8
 """Setting a row up, checking its rounds and removing its topics, on average."""
 FOLLOWERS_START_S: Final = 15.0
-WARM_UP_RESERVED_S: Final = 3.5
-"""Kept back for each later row's warm-up."""
+BASIC_WARM_UP_S: Final = 3.5
+OTHER_WARM_UP_S: Final = 8.0
+"""Kept back for the warm-up of each later row. The basic rows share more code."""
 WARM_UP_MIN_S: Final = 1.5
 
 
@@ -71,7 +72,8 @@ def select_rows(texts: Sequence[str]) -> list[Row]:
 def _warm_up_max_s(options: argparse.Namespace, remaining: Sequence[Row], seconds_left: float) -> float:
     """Returns the time that the first of the remaining rows may take from the others."""
     rounds_s = (options.rounds + 0.25) * options.seconds * 2.25
-    needed_s = len(remaining) * (rounds_s + ROW_OVERHEAD_S) + (len(remaining) - 1) * WARM_UP_RESERVED_S
+    needed_s = len(remaining) * (rounds_s + ROW_OVERHEAD_S)
+    needed_s += sum(BASIC_WARM_UP_S if row.is_basic else OTHER_WARM_UP_S for row in remaining[1:])
     if remaining[0].measured_node == 1 and remaining[-1].nodes > 1:
         needed_s += FOLLOWERS_START_S
     return float(min(options.warm_up, max(WARM_UP_MIN_S, seconds_left - needed_s)))
@@ -100,7 +102,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         elif options.peer != "none":
             brokers.append(Broker("peer", directory / "peer", Path(options.peer).resolve()))
         for broker in brokers:
-            stack.callback(broker.kill)
+            stack.callback(broker.close)
             broker.launch()
         floor_program = None if options.no_floor else compile_floor(directory)
         for broker in brokers:

@@ -43,6 +43,10 @@ PROPERTIES: Final = {
 }
 
 
+def _is_compiler(thread: Path) -> bool:
+    return "CompilerThre" in (thread / "comm").read_text()
+
+
 class Process:
     """A server process, with its CPU time and its cores."""
 
@@ -55,10 +59,10 @@ class Process:
     def _threads(self) -> list[Path]:
         return list(Path(f"/proc/{self.pid}/task").iterdir())
 
-    def pin(self, cores: Set[int]) -> None:
+    def pin(self, cores: Set[int], compiler_cores: Set[int]) -> None:
         for thread in self._threads():
-            with suppress(ProcessLookupError):
-                os.sched_setaffinity(int(thread.name), cores)
+            with suppress(FileNotFoundError, ProcessLookupError):
+                os.sched_setaffinity(int(thread.name), compiler_cores if _is_compiler(thread) else cores)
 
     def cpu_s(self) -> float:
         return cpu_clock_s(self.pid)
@@ -68,7 +72,7 @@ class Process:
         nanoseconds = 0
         for thread in self._threads():
             with suppress(FileNotFoundError, ProcessLookupError):
-                if "CompilerThre" in (thread / "comm").read_text():
+                if _is_compiler(thread):
                     nanoseconds += int((thread / "schedstat").read_text().split()[0])
         return nanoseconds / 1e9
 
@@ -149,6 +153,6 @@ class Broker:
                     raise TimeoutError(f"{self.name} does not respond after {START_TIMEOUT_S:.0f} s")
                 time.sleep(0.05)
 
-    def kill(self) -> None:
+    def close(self) -> None:
         for node in self.nodes:
             node.kill()

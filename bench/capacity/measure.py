@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
@@ -23,7 +24,7 @@ COMPILER_SHARE_MAX: Final = 0.08
 IMPROVEMENT_MAX: Final = 0.05
 """or if one of its last two rounds beat all earlier ones by more than this."""
 
-_CORES: Final = frozenset(os.sched_getaffinity(0))
+_CORES: Final = frozenset(os.sched_getaffinity(0) if sys.platform == "linux" else {0})
 _SERVER_CORE: Final = frozenset({min(_CORES)})
 _OTHER_CORES: Final = _CORES - _SERVER_CORE or _CORES
 
@@ -62,13 +63,13 @@ class _Target:
     workload: Workload
 
     def pin(self) -> None:
-        self.process.pin(_SERVER_CORE)
+        self.process.pin(_SERVER_CORE, _OTHER_CORES)
         for process in self.other_processes:
-            process.pin(_OTHER_CORES)
+            process.pin(_OTHER_CORES, _OTHER_CORES)
 
     def unpin(self) -> None:
         for process in (self.process, *self.other_processes):
-            process.pin(_CORES)
+            process.pin(_CORES, _CORES)
 
     def run_round(self, seconds: float) -> Round:
         self.workload.before_round(seconds)
@@ -89,7 +90,6 @@ def is_stable(rounds: Sequence[Round]) -> bool:
 
 
 def _warm_up_jvm(target: _Target, max_s: float) -> Series:
-    """The JVM has all cores meanwhile, so that it compiles sooner."""
     began = time.monotonic()
     rounds: list[Round] = []
     while not is_stable(rounds) and time.monotonic() - began < max_s:
@@ -115,20 +115,20 @@ def measure(row: Row, brokers: Sequence[Broker], plan: Plan) -> dict[str, Series
             process = broker.nodes[row.measured_node - 1]
             others = [node for node in broker.nodes if node is not process]
             targets.append(_Target(broker.name, process, others, client.load, row.set_up(client)))
-        results = {target.name: Series() for target in targets}
-        for broker, target in zip(brokers, targets, strict=True):
-            if broker.is_jvm:
-                results[target.name] = _warm_up_jvm(target, plan.warm_up_max_s)
         if plan.floor_program is not None and targets[0].workload.floor:
             server, load, workload = stack.enter_context(running_floor(plan.floor_program, targets[0].workload))
             targets.append(_Target(FLOOR, server, (), load, workload))
-            results[FLOOR] = Series()
-
         os.sched_setaffinity(0, _OTHER_CORES)
         stack.callback(os.sched_setaffinity, 0, _CORES)
         for target in targets:
             target.pin()
             stack.callback(target.unpin)
+
+        results = {target.name: Series() for target in targets}
+        for broker, target in zip(brokers, targets, strict=False):
+            if broker.is_jvm:
+                results[target.name] = _warm_up_jvm(target, plan.warm_up_max_s)
+        for target in targets:
             target.run_round(plan.seconds / 4)
         for number in range(plan.rounds):
             for target in reversed(targets) if number % 2 else targets:

@@ -12,7 +12,7 @@ import msgspec
 
 from bench.capacity.measure import FLOOR, Series
 from bench.capacity.rows import ROWS
-from bench.pages import ROOT, replace_section, wrap
+from bench.pages import ROOT, Section, wrap
 from bench.results import Conditions, median_and_spread, three_digits
 
 BARNABAS: Final = "barnabas"
@@ -79,18 +79,17 @@ def publish(measured: Results, root: Path = ROOT) -> None:
     results = {row.name: known[row.name] for row in ROWS if row.name in known}
     lines = (f" {msgspec.json.encode({name: result}).decode()[1:-1]}" for name, result in results.items())
     (root / DATA).write_text("{\n" + ",\n".join(lines) + "\n}\n")
-    for path, name, text in sections(results):
-        replace_section(root / path, name, text)
+    for section in sections(results):
+        section.write(root)
 
 
-def sections(results: Results) -> list[tuple[Path, str, str]]:
-    """Returns the page, the name and the text of each generated section."""
+def sections(results: Results) -> list[Section]:
     performance = Path("docs/performance.md")
     return [
-        (Path("README.md"), "capacity", wrap(f"{_headline(results)} {_slower_sentence(results)}", bullet=True)),
-        (performance, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
-        (performance, "slower", _slower_table(results)),
-        (PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
+        Section(Path("README.md"), "capacity", wrap(f"{_headline(results)} {_slower_sentence(results)}")),
+        Section(performance, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
+        Section(performance, "slower", _slower_table(results)),
+        Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
 
@@ -100,7 +99,7 @@ def _kafka(results: Results) -> str:
 
 def _headline(results: Results) -> str:
     return (
-        f"On one core, a request takes {_mean(results.values())} times the CPU time that it takes a warmed-up "
+        f"On one core, Barnabas takes {_mean(results.values())} times the CPU time per request of a warmed-up "
         f"{_kafka(results)} (geometric mean of {len(results)} kinds of request)."
     )
 

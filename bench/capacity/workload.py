@@ -97,7 +97,7 @@ class Client:
         self.broker = broker
         self.load = LoadGenerator()
         self._address = f"127.0.0.1:{broker.port}"
-        self._topics: list[str] = []
+        self.topics: list[str] = []
 
     def connect(self, *, tls: bool = False) -> Connection:
         if tls:
@@ -137,7 +137,7 @@ class Client:
             name=name, num_partitions=-1, replication_factor=-1, assignments=assignments, configs=configs
         )
         created = self.call(CreateTopicsRequest(topics=[wanted], timeout_ms=60_000), 7, CreateTopicsResponse)
-        self._topics.append(name)
+        self.topics.append(name)
         topic = Topic(name, created.topics[0].topic_id, partitions)
         self.count_offsets(topic)  # Waits for the leaders.
         return topic
@@ -171,5 +171,5 @@ class Client:
 
     def close(self) -> None:
         self.load.close()
-        if self._topics:
-            self.send(DeleteTopicsRequest(topic_names=self._topics, timeout_ms=60_000), 5, DeleteTopicsResponse)
+        if self.topics:
+            self.send(DeleteTopicsRequest(topic_names=self.topics, timeout_ms=60_000), 5, DeleteTopicsResponse)

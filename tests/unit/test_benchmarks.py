@@ -1,0 +1,100 @@
+"""The capacity benchmark still runs, counts only served requests, and agrees with the published pages."""
+
+import shutil
+import sys
+from contextlib import closing
+
+import pytest
+
+from bench import headline
+from bench.capacity import produce, results
+from bench.capacity.__main__ import select_rows
+from bench.capacity.brokers import Broker
+from bench.capacity.floor import compile_floor
+from bench.capacity.load import ResponseError
+from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure
+from bench.capacity.rows import ROWS
+from bench.capacity.workload import Client
+from bench.pages import ROOT
+from bench.results import Conditions, Results
+from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from tests.support.needs import needs
+
+pytestmark = pytest.mark.xdist_group("benchmarks")
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    needs(sys.platform == "linux", "Linux")
+    directory = tmp_path_factory.mktemp("capacity")
+    with closing(Broker("barnabas", directory / "barnabas", ROOT)) as running:
+        running.launch()
+        running.wait_until_ready()
+        yield running
+    shutil.rmtree(directory)
+
+
+@pytest.mark.extended
+def test_every_row_runs(broker, tmp_path):
+    needs(shutil.which("cc") is not None, "a C compiler")
+    plan = Plan(rounds=1, seconds=0, warm_up_max_s=0, floor_program=compile_floor(tmp_path))
+    for row in ROWS:
+        series = measure(row, [broker], plan)
+        assert all(each.cpu_us[0] > 0 for each in series.values()), row.name
+        assert FLOOR in series or row.group not in ("produce", "produce, compressed", "fetch"), row.name
+
+
+@pytest.mark.extended
+def test_an_error_response_does_not_count_as_served(broker):
+    with closing(Client(broker)) as client:
+        workload = produce.plain(client, 1, 100, in_flight=1)
+        served = client.load.run(workload.operations, 0)
+        workload.after_round(served)
+        client.load.run(workload.operations, 0)
+        with pytest.raises(ResponseError, match="17 offsets were acknowledged, but the logs have 32"):
+            workload.after_round(1)
+        client.call(DeleteTopicsRequest(topic_names=client.topics, timeout_ms=60_000), 5, DeleteTopicsResponse)
+        with pytest.raises(ResponseError, match="a produce failed with"):
+            client.load.run(workload.operations, 60)
+
+
+@pytest.mark.parametrize(
+    ("cpu_us", "compiler_share", "expected"),
+    [
+        ((90, 50, 51, 49), 0.0, True),
+        ((90, 50, 51, 49), 0.5, False),
+        ((90, 50, 40, 45), 0.0, False),
+        ((9, 9), 0.0, False),
+    ],
+)
+def test_a_jvm_is_stable_once_it_neither_compiles_nor_improves(cpu_us, compiler_share, expected):
+    assert is_stable([Round(each, 1000, compiler_share) for each in cpu_us]) is expected
+
+
+def test_a_whole_name_selects_one_row():
+    assert [row.name for row in select_rows(["produce 16 KB", "lz4"])] == [
+        "produce 16 KB",
+        "produce 16 KB of 100 B, lz4",
+        "produce 100 partitions of 1 KB, lz4",
+    ]
+
+
+def test_publishing_names_every_row_where_kafka_is_faster(tmp_path):
+    for page in "README.md", "docs/performance.md", results.PAGE:
+        (tmp_path / page).parent.mkdir(exist_ok=True)
+        shutil.copy(ROOT / page, tmp_path / page)
+    conditions = Conditions("2026-01-01 00:00", "abc", 1, 0.4, "3.11", "4.4.0", 2, 0.1)
+
+    def result(ours, theirs):
+        return results.RowResult(conditions, 2.0, {"barnabas": Series([ours], [1]), "kafka": Series([theirs], [1])})
+
+    results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
+    results.publish({"fetch 1 MB": result(1, 8)}, tmp_path)
+    readme = " ".join((tmp_path / "README.md").read_text().split())
+    assert "takes 0.49 times the CPU time" in readme and 'Kafka is faster at 1 of them: "SCRAM login".' in readme
+    assert "| SCRAM login | 2.00 |" in (tmp_path / "docs/performance.md").read_text()
+
+
+def test_the_pages_show_the_stored_results():
+    for section in *results.sections(results.load()), *headline.sections(Results()):
+        assert section.applied() == (ROOT / section.page).read_text(), (section.page, section.name)
