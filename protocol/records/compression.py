@@ -20,7 +20,6 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
 from protocol.errors import DecodeError
-from protocol.records.native import native as _native
 from protocol.wire import Buffer
 
 if TYPE_CHECKING:
@@ -47,8 +46,15 @@ _U32_LE = Struct("<I")
 _U32_BE = Struct(">I")
 _XERIAL_MAGIC: Final = b"\x82SNAPPY\x00"
 _XERIAL_HEADER: Final = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
+_XERIAL_START: Final = Struct(">16sI")
+"""The header and the size of the first block."""
 _XERIAL_BLOCK_BYTES: Final = 32 * 1024
 _LZ4_MAGIC: Final = 0x184D2204
+_LZ4_HEADER: Final = _U32_LE.pack(_LZ4_MAGIC) + b"\x60\x40\x82"
+"""Independent blocks of 64 KB without checksums or a content size, and the header's own checksum."""
+_LZ4_START: Final = Struct("<7sI")
+_LZ4_END: Final = bytes(4)
+_LZ4_BLOCK_BYTES: Final = 64 * 1024
 _ZSTD_MAGIC: Final = 0xFD2FB528
 _ZSTD_BLOCK_BYTES_MAX: Final = 128 * 1024
 _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
@@ -68,11 +74,11 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESS
     fast_path = _FAST_PATHS.get(codec)
     if fast_path is not None and (output := fast_path(data, max_bytes)) is not None:
         return output
-    return decompress_with_library(codec, data, max_bytes)
+    return decompress_any_framing(codec, data, max_bytes)
 
 
-def decompress_with_library(codec: int, data: Buffer, max_bytes: int) -> bytes:
-    """The general path of `decompress`."""
+def decompress_any_framing(codec: int, data: Buffer, max_bytes: int) -> bytes:
+    """The general path of `decompress`. Its fast paths take only a single block, and leave all errors to this."""
     decompressor = _DECOMPRESSORS.get(codec)
     if decompressor is None:
         raise DecodeError(f"unknown compression type {codec}")
@@ -153,6 +159,23 @@ def _compress_snappy(data: Buffer, level: int | None) -> bytes:
     return b"".join(parts)
 
 
+def _decompress_snappy_block(data: Buffer, max_bytes: int) -> bytes | None:
+    """The fast path for a raw block, or a stream of one."""
+    import cramjam
+
+    if data[:8] == _XERIAL_MAGIC:
+        if len(data) < _XERIAL_START.size or _XERIAL_START.unpack_from(data) != (
+            _XERIAL_HEADER,
+            len(data) - _XERIAL_START.size,
+        ):
+            return None
+        data = data[_XERIAL_START.size :]
+    try:
+        return bytes(cramjam.snappy.decompress_raw(data)) if _snappy_size(data) <= max_bytes else None
+    except (DecodeError, cramjam.DecompressionError):
+        return None
+
+
 def _decompress_snappy(data: Buffer, max_bytes: int) -> bytes:
     import cramjam
 
@@ -201,7 +224,7 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
     return chunks
 
 
-def _snappy_size(chunk: memoryview) -> int:
+def _snappy_size(chunk: Buffer) -> int:
     """Returns a raw block's declared size if it is plausible: a 3-byte copy produces at most 64 bytes."""
     size = shift = 0
     for byte in chunk[:5]:
@@ -221,12 +244,13 @@ def _snappy_size(chunk: memoryview) -> int:
 
 @cache
 def _import_lz4() -> Any:
-    """Returns `lz4.frame`, or None if it is not installed. cramjam, which is slower, then takes its place."""
+    """Returns the package, or None if it is not installed. cramjam, which is slower, then takes its place."""
     try:
+        import lz4.block
         import lz4.frame
     except ImportError:
         return None
-    return lz4.frame
+    return lz4
 
 
 def _compress_lz4(data: Buffer, level: int | None) -> bytes:
@@ -240,10 +264,24 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
         compressor = cramjam.lz4.Compressor(level=level, content_checksum=False, block_linked=False)
         compressor.compress(bytes(data))
         return bytes(compressor.finish())
-    frame: bytes = lz4.compress(
-        data, compression_level=level, block_size=lz4.BLOCKSIZE_MAX64KB, block_linked=False, store_size=False
+    frame: bytes = lz4.frame.compress(
+        data, compression_level=level, block_size=lz4.frame.BLOCKSIZE_MAX64KB, block_linked=False, store_size=False
     )
     return frame
+
+
+def _decompress_lz4_block(data: Buffer, max_bytes: int) -> bytes | None:
+    """The fast path for a frame of one compressed block, as the Java client and librdkafka write it."""
+    lz4, size = _import_lz4(), len(data) - _LZ4_START.size - len(_LZ4_END)
+    if lz4 is None or not 0 < size <= _LZ4_BLOCK_BYTES:
+        return None
+    if _LZ4_START.unpack_from(data) != (_LZ4_HEADER, size) or data[-len(_LZ4_END) :] != _LZ4_END:
+        return None
+    try:
+        output: bytes = lz4.block.decompress(data[_LZ4_START.size : -len(_LZ4_END)], _LZ4_BLOCK_BYTES)
+    except lz4.block.LZ4BlockError:
+        return None
+    return output if len(output) <= max_bytes else None
 
 
 def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
@@ -252,7 +290,7 @@ def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
     end, size_max = _lz4_frame(view)
     if lz4 is None:
         return _decompress_lz4_with_cramjam(view[:end], size_max, max_bytes)
-    frame = lz4.LZ4FrameDecompressor()
+    frame = lz4.frame.LZ4FrameDecompressor()
     try:
         output: bytes = frame.decompress(view[:end], max_length=min(size_max, max_bytes) + 1)
     except (RuntimeError, MemoryError, EOFError) as error:
@@ -428,6 +466,7 @@ _DECOMPRESSORS: Final[dict[int, Callable[[Buffer, int], bytes]]] = {
     CompressionType.LZ4: _decompress_lz4,
     CompressionType.ZSTD: _decompress_zstd,
 }
-_FAST_PATHS: Final[dict[int, Callable[[Buffer, int], bytes | None]]] = (
-    {CompressionType.SNAPPY: _native.decompress_snappy, CompressionType.LZ4: _native.decompress_lz4} if _native else {}
-)
+_FAST_PATHS: Final[dict[int, Callable[[Buffer, int], bytes | None]]] = {
+    CompressionType.SNAPPY: _decompress_snappy_block,
+    CompressionType.LZ4: _decompress_lz4_block,
+}

@@ -36,7 +36,6 @@ from protocol.messages.header import RequestHeader
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.builder import build_batch
-from protocol.records.compression import CompressionType, compress, decompress_with_library
 from protocol.records.record import Record, decode_records_pure, encode_record
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
 from protocol.schema import decode_prefix, encode, encoder_of
@@ -253,29 +252,9 @@ def sanitized_table(native: Any, cls: Any, version: int) -> Any:
         return build_table(cls, version)
 
 
-def compressed() -> list[bytes]:
-    draw = random.Random(1)
-    texts = [b"", b"a" * 700, b"abc" * 30 + draw.randbytes(300) + b"abc" * 30, draw.randbytes(70), *batches()[:2]]
-    found = [compress(codec, text) for codec in (CompressionType.LZ4, CompressionType.SNAPPY) for text in texts]
-    return found + [each[20:] for each in found[len(texts) :]]  # Raw snappy blocks.
-
-
-def read_compressed(native: Any, data: array[int]) -> None:
-    for codec, function in (
-        (CompressionType.LZ4, native.decompress_lz4),
-        (CompressionType.SNAPPY, native.decompress_snappy),
-    ):
-        found = function(data, 100_000)
-        if found is not None:
-            assert found == decompress_with_library(codec, bytes(data), 100_000)
-            # The output buffer ends with the limit, so these show a write beyond it.
-            assert function(data, len(found)) in (found, None) and (not found or function(data, len(found) - 1) is None)
-
-
 TARGETS: Final[Sequence[tuple[Run, Callable[[], list[bytes]]]]] = (
     (read_produce, produces),
     (read_fetch, fetches),
-    (read_compressed, compressed),
     (read_message, messages),
     (read_commit, commits),
     (read_batches, lambda: [*batches(), b"".join(batches()), INT64_MAX.to_bytes(8, "big") + batches()[1][8:]]),

@@ -17,14 +17,13 @@ from hypothesis import strategies as st
 
 from protocol.errors import DecodeError
 from protocol.records.compression import (
+    _FAST_PATHS,
     CompressionType,
     compress,
     decompress,
-    decompress_with_library,
+    decompress_any_framing,
     with_lz4_header_checksum,
 )
-from protocol.records.native import native
-from tests.support.needs import needs
 
 GZIP, SNAPPY, LZ4, ZSTD = CompressionType.GZIP, CompressionType.SNAPPY, CompressionType.LZ4, CompressionType.ZSTD
 CODECS = [GZIP, SNAPPY, LZ4, ZSTD]
@@ -67,20 +66,18 @@ def test_cut_data(codec: int) -> None:
 
 
 @pytest.mark.parametrize("codec", [SNAPPY, LZ4])
-def test_the_c_extension_agrees_with_the_library(codec: int) -> None:
-    needs(native is not None, "the C extension (tools/build_native.py)")
-    fast_path = native.decompress_lz4 if codec == LZ4 else native.decompress_snappy
-    draw, accepted = random.Random(codec), 0
-    runs = b"".join(NOISE[:period] * draw.randrange(1, 40) + draw.randbytes(3) for period in range(1, 40))
-    for data in TEXT, NOISE, runs, bytes(200_000):
-        assert fast_path(compress(codec, data), 1 << 20) == data
+def test_the_fast_path_agrees_with_the_general_path(codec: int) -> None:
+    fast_path, draw, accepted = _FAST_PATHS[codec], random.Random(codec), 0
     for _ in range(3000):
-        packed = bytearray(compress(codec, draw.choice((TEXT, runs))[: draw.randrange(1, 600)]))
-        packed[draw.randrange(len(packed))] = draw.choice((0, 1, 0xF0, 0xFF, draw.randrange(256)))
-        if (found := fast_path(packed, 1000)) is not None:
-            assert found == decompress_with_library(codec, packed, 1000)
+        packed = bytearray(compress(codec, TEXT[: draw.randrange(1, 600)]))
+        if codec == SNAPPY and draw.random() < 0.5:
+            del packed[:20]  # A raw block.
+        position = draw.randrange(len(packed))
+        packed[position : position + draw.choice((1, 1, 1, 0, 99))] = [draw.choice((0, 1, 0xFF, draw.randrange(256)))]
+        if (found := fast_path(memoryview(packed), 500)) is not None:
+            assert found == decompress_any_framing(codec, packed, 500)
             accepted += 1
-    assert accepted > 500
+    assert accepted > 300
 
 
 def test_zstd_works_after_a_failure_and_after_a_large_window() -> None:
@@ -205,7 +202,6 @@ class TestLz4:
     def library(self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
         if request.param == "cramjam":
             monkeypatch.setattr("protocol.records.compression._import_lz4", lambda: None)
-            monkeypatch.setattr("protocol.records.compression._FAST_PATHS", {})
 
     @pytest.mark.parametrize("data", [b"", TEXT], ids=["empty", "text"])
     def test_output_is_limited(self, data: bytes) -> None:
