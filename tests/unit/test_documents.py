@@ -98,7 +98,7 @@ def test_barnabas_is_installed_from_its_repository() -> None:
 
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
     first_screen = (ROOT / "README.md").read_text().partition("\n## ")[0]
-    claims = [part for part in re.split(r"\n- |\n\n", first_screen) if FIGURE.search(line)]
+    claims = [part for part in re.split(r"\n- |\n\n", first_screen) if FIGURE.search(part)]
     assert claims
     for claim in claims:
         [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
