@@ -12,7 +12,7 @@ PACKAGES := admin barnabas broker client commands config fsck gateway protocol r
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: tiering-kafka bench-tiering
+.PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz
 
 help:
@@ -157,6 +157,9 @@ ecosystem: setup
 
 tiering-kafka: setup
 	$(BIN)/pytest -n 0 tests/tiering/with_kafka.py
+
+bench-backup: setup
+	$(BIN)/python -m bench.backup $(BACKUP)
 
 bench-tiering: setup
 	$(BIN)/python -m bench.tiering $(TIERING)

@@ -28,6 +28,7 @@ class BackupContext:
     refresh_metadata: Callable[[], Awaitable[bool]]
     """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""
     metadata_batch_at: BatchAt
+    metadata_start_offset: Callable[[], int]
     connect: Callable[[Endpoint], Peer]
 
     @property

@@ -81,7 +81,8 @@ class Coordinator:
             self._members, self._digests = incarnations, {}
             writer.doubt()
         is_expiry_due = self._clock.monotonic() >= self._expiry_s
-        if not is_expiry_due and _digests(polled) == self._digests and await writer.has_metadata(image):
+        is_idle = _digests(polled) == self._digests and not is_expiry_due and not writer.is_proof_deleted
+        if is_idle and await writer.has_metadata(image):
             self._note_current(time_ms)
             return
         self._digests = {}
@@ -124,7 +125,7 @@ class Coordinator:
         known = {} if writer.latest is None else writer.latest.partitions
         partitions = {key: writer.draft.partitions[key] for key in positions.valid}
         partitions.update((key, known[key]) for key in positions.others if key in known)
-        if self._needs_full or await self._differs(partitions, positions.stale, image):
+        if self._needs_full or writer.is_proof_deleted or await self._differs(partitions, positions.stale, image):
             await writer.write(partitions, image, cut.time_ms, positions.stale, is_full=self._needs_full)
             self._needs_full = False
             if not self._has_written:

@@ -3,6 +3,9 @@
 The cluster id and the generation tell other clusters apart, and a cluster from the one that was restored from it. A
 copy of the data directories has both, so the latest point also names the last metadata record that its writer had. Each
 point follows a new record, and a copy that is older than the point has another record at that offset, or none.
+
+If retention has deleted that record, only a broker process that has been running since the point proves ownership. The
+owner therefore writes a new point as soon as it deletes the record.
 """
 
 from __future__ import annotations
@@ -36,8 +39,13 @@ async def check_ownership(
         raise FencedError(f"another cluster was restored from it, and has taken it over: {_ADVICE}")
     if incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
         return
-    expected = latest.metadata_epoch, latest.metadata_timestamp_ms
-    if latest.metadata_offset > image.offset or await batch_at(latest.metadata_offset) not in (None, expected):
-        raise FencedError(
-            f"point {latest.number} was written by another copy of this cluster, or this one has lost data: {_ADVICE}"
-        )
+    copy = f"point {latest.number} was written by another copy of this cluster"
+    if latest.metadata_offset > image.offset:
+        raise FencedError(f"{copy}, or this one has lost data: {_ADVICE}")
+    found = await batch_at(latest.metadata_offset)
+    if found is None:
+        running = {broker.incarnation_id for broker in image.cluster.brokers.values() if not broker.fenced}
+        if running.isdisjoint(latest.incarnations):
+            raise FencedError(f"{copy}, or before the start of this one's metadata log: {_ADVICE}")
+    elif found != (latest.metadata_epoch, latest.metadata_timestamp_ms):
+        raise FencedError(f"{copy}, or this one has lost data: {_ADVICE}")

@@ -76,6 +76,11 @@ class PointWriter:
         """After a long silence, another writer's point with the next number may have expired already."""
         return self._in_sync_s is not None and self._clock.monotonic() - self._in_sync_s < self.expiry_period_s
 
+    @property
+    def is_proof_deleted(self) -> bool:
+        """Whether the metadata record by which the next writer would recognize the latest point is gone."""
+        return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
+
     def doubt(self) -> None:
         """Notes that another broker may have written a point."""
         self._in_sync_s = None

@@ -65,6 +65,7 @@ def new_backup_service(
         image=lambda: quorum.cache.image,
         refresh_metadata=freshness.is_known,
         metadata_batch_at=metadata_batch_at,
+        metadata_start_offset=lambda: quorum.metadata_log.start_offset,
         connect=links.connect,
     )
     return BackupService(context)

@@ -26,6 +26,8 @@ tests:
       - {series: 'barnabas_event_loop_lag_seconds_bucket{job="barnabas", instance="n1", le="1"}', values: "0+240x40"}
       - {series: 'barnabas_event_loop_lag_seconds_bucket{job="barnabas", instance="n1", le="+Inf"}', values: "0+240x40"}
       - {series: 'barnabas_request_exceptions_total{job="barnabas", instance="n1", request="Fetch"}', values: "0x20 1x20"}
+      - {series: 'barnabas_backup_age_seconds{job="barnabas", instance="n1"}', values: "5x20 600x20"}
+      - {series: 'barnabas_backup_state{job="barnabas", instance="n1", state="fenced"}', values: "0x20 1x20"}
       - {series: 'barnabas_metrics_dropped_samples{job="barnabas", instance="n1"}', values: "0x20 7x20"}
       - {series: 'kafka_consumergroup_lag{job="barnabas", instance="n1", consumergroup="g", topic="t", partition="0"}', values: "10x20 2000x20"}
       - {series: 'barnabas_share_group_lag{job="barnabas", instance="n1", group="g", topic="t", partition="0"}', values: "10x20 2000x20"}
@@ -136,6 +138,22 @@ tests:
             exp_annotations:
               summary: "A replica that was not in sync became leader"
               description: "Acknowledged records may be lost."
+      - {eval_time: 19m, alertname: BackupTooOld}
+      - eval_time: 36m
+        alertname: BackupTooOld
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas}
+            exp_annotations:
+              summary: "The backup is out of date"
+              description: "A restore would lose the last 10m 0s; `barnabas doctor` names the reason."
+      - {eval_time: 19m, alertname: BackupRefused}
+      - eval_time: 36m
+        alertname: BackupRefused
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, state: fenced}
+            exp_annotations:
+              summary: "The cluster makes no backup"
+              description: "The backup is fenced, and will not recover by itself; `barnabas doctor` names the reason."
       - {eval_time: 19m, alertname: MetricsDropped}
       - eval_time: 36m
         alertname: MetricsDropped

@@ -2,14 +2,23 @@
 
 import asyncio
 import copy
+import subprocess
+import sys
 
+import msgspec
 from msgspec.structs import replace
 
+from broker.backup.messages import GetStatus
+from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import BARNABAS_BACKUP
+from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.errors import ErrorCode
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from storage.backup.state import full_point
 from tests.simulation.object_store import _Requests
+from tests.support.node import ROOT
 from tests.unit.broker.backup.cluster import BackupCluster, run
 
 
@@ -43,8 +52,7 @@ async def test_another_cluster_is_refused(cluster):
     await check_refused(cluster, "it is the backup of cluster")
 
 
-@run()
-async def test_a_copy_that_lacks_one_record_is_refused_even_after_its_metadata_has_grown(cluster):
+async def replace_with_old_copy(cluster):
     (machine,) = cluster.machines
     await cluster.create("orders")
     await cluster.until_backed_up()
@@ -56,7 +64,47 @@ async def test_a_copy_that_lacks_one_record_is_refused_even_after_its_metadata_h
     await asyncio.sleep(1)
     machine.disk = old_disk
     old_disk.kill()
+
+
+@run()
+async def test_a_copy_that_lacks_one_record_is_refused_even_after_its_metadata_has_grown(cluster):
+    await replace_with_old_copy(cluster)
     await check_refused(cluster, "another copy of this cluster")
+
+
+SHORT_METADATA = {"metadata_max_retention_bytes": 1, "metadata_log_max_record_bytes_between_snapshots": 1}
+
+
+async def delete_metadata_log(cluster):
+    """Makes retention delete all that the metadata log has now, with records that are no change for the backup."""
+    node = cluster.machines[0].node
+    end_offset = node.quorum.metadata_log.end_offset
+    while node.quorum.metadata_log.start_offset <= end_offset:
+        await node.broker._producer_ids.new_block()
+        await asyncio.sleep(20)
+
+
+@run(**SHORT_METADATA)
+async def test_an_old_copy_stays_refused_after_its_metadata_log_was_deleted(cluster):
+    (machine,) = cluster.machines
+    await replace_with_old_copy(cluster)
+    await cluster.start(machine)
+    for index in range(5):
+        await cluster.create(f"other-{index}")
+    await delete_metadata_log(cluster)
+    await cluster.stop(machine)
+    await check_refused(cluster, "before the start of this one's metadata log")
+
+
+@run(**SHORT_METADATA)
+async def test_an_idle_cluster_stays_the_owner_after_its_metadata_log_was_deleted(cluster):
+    (machine,) = cluster.machines
+    await cluster.until_backed_up()
+    await delete_metadata_log(cluster)
+    machine.end(with_power=True)
+    await asyncio.sleep(1)
+    await cluster.start(machine)
+    await cluster.until_state("ok")
 
 
 @run()
@@ -154,3 +202,48 @@ async def test_clients_see_the_status_but_not_the_private_api(cluster):
     )
     response = await cluster.ask(machine, DescribeConfigsRequest(resources=[resource]), 4, DescribeConfigsResponse)
     assert [(each.value, each.read_only) for each in response.results[0].configs] == [("ok", True), ("1", True)]
+
+
+@run(
+    authorizer_class_name="org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    allow_everyone_if_no_acl_found="true",
+)
+async def test_the_private_api_needs_cluster_action(cluster):
+    (machine,) = cluster.machines
+
+    async def call(payload):
+        return await cluster.ask(machine, BarnabasBackupRequest(call=payload), 0, BarnabasBackupResponse)
+
+    assert b"cannot read the request" in (await call(b"garbage")).reply
+    creations = [
+        CreateAclsRequest.AclCreation(
+            resource_type=ResourceType.CLUSTER,
+            resource_name="kafka-cluster",
+            resource_pattern_type=PatternType.LITERAL,
+            principal="User:*",
+            host=host,
+            operation=operation,
+            permission_type=permission,
+        )
+        for host, operation, permission in (
+            ("*", Operation.ALL, Permission.ALLOW),
+            ("10.0.1.1", Operation.CLUSTER_ACTION, Permission.DENY),
+        )
+    ]
+    await cluster.ask(machine, CreateAclsRequest(creations=creations), 3, CreateAclsResponse)
+    await asyncio.sleep(1)
+    response = await call(msgspec.msgpack.encode(GetStatus()))
+    assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
+
+
+def test_a_node_without_the_setting_imports_no_part_of_the_backup():
+    code = """
+import sys
+from tests.support.virtual_cluster import VirtualCluster
+import broker.process.serve, broker.web.metrics.node_samples
+cluster = VirtualCluster(1, {})
+cluster.run(lambda: cluster.stop(*cluster.machines))
+print([name for name in sys.modules if name.startswith(("broker.backup", "storage.backup", "protocol.backup"))])
+"""
+    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
+    assert done.stdout == "[]\n"

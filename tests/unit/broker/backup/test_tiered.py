@@ -1,0 +1,43 @@
+"""The backup of a tiered topic has only its tail, and keeps the remote segments that its points need."""
+
+import asyncio
+
+from storage.remote.location import parse_url
+from tests.support import requests_in_memory as requests
+from tests.unit.broker.backup.cluster import run
+
+TOPIC = {"remote.storage.enable": "true", "internal.segment.bytes": "200", "local.retention.ms": "600000"}
+
+
+@run(
+    barnabas_tiered_url="s3://bucket/tiered",
+    barnabas_backup_window_ms=30_000,
+    remote_log_manager_task_interval_ms=1000,
+    log_initial_task_delay_ms=0,
+    rlmm_config_remote_log_metadata_topic_num_partitions=1,
+)
+async def test_remote_segments_replace_ranges_and_outlive_the_points_that_need_them(cluster):
+    (machine,) = cluster.machines
+    tiered = cluster.store.view(parse_url("s3://bucket/tiered"))
+    await cluster.create("events", config=TOPIC)
+    for number in range(9):
+        await cluster.produce("events", b"value %d" % number)
+    await cluster.until(lambda: cluster.log("events").tiered_end_offset == 8)
+    await cluster.until_backed_up()
+    before = cluster.backup_of("events")
+    assert cluster.values("events") == [b"value 8"]
+
+    await cluster.stop(machine)
+    await cluster.start(machine)
+    await cluster.until_backed_up()
+    assert cluster.backup_of("events").ranges == before.ranges
+
+    objects = sorted(tiered.list("events"))
+    await requests.delete(await cluster.connect(machine), "events")
+    await cluster.until_backed_up()
+    while (cluster.ids["events"], 0) in cluster.chain.state(cluster.chain.latest().oldest).partitions or (
+        cluster.chain.latest().oldest == 1
+    ):
+        assert sorted(tiered.list("events")) == objects
+        await asyncio.sleep(1)
+    await cluster.until(lambda: not list(tiered.list("events")), 300)
