@@ -232,6 +232,11 @@ class _Planner:
         name, old = self._names[partition], self.partitions[partition]
         others = [each for each in self._brokers if each not in old.replicas]
         if len(others) < len(sources):
+            if (broker := next((each for each in sources if each in self._free), None)) is not None:
+                raise PlanError(
+                    f"{name} ({size_text(old.size)}) cannot move to another directory of broker {broker}, and no other "
+                    "broker can take it. Free or add disks, or add a broker"
+                )
             left = len(old.replicas) - len(sources) + len(others)
             raise PlanError(
                 f"{name} has {pluralize(len(old.replicas), 'replica')}, and only {pluralize(left, 'broker')} would "

@@ -118,7 +118,7 @@ def test_a_decommission_is_safe_and_moves_only_the_replicas_that_must():
             )
             if not all(each.can_relocate for each in layout.partitions.values()):
                 usable = set(usable) - set(leaving)
-            assert factor > len(usable) or (has_small_disks and "free" in str(error)), seed
+            assert factor > len(usable) or (has_small_disks and "Free or add disks" in str(error)), seed
             continue
         outcomes["planned"] += 1
         after = checked(cordon(layout, leaving, directory), moves, leaving)
