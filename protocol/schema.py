@@ -155,8 +155,7 @@ def table_of(cls: type[Message], version: int) -> Table | None:
     _check_version(cls, version)
     from protocol.tables import build_table
 
-    table = TABLES.setdefault(cls, {})[version] = build_table(cls, version)
-    return table
+    return TABLES.setdefault(cls, {}).setdefault(version, build_table(cls, version))
 
 
 def decoder_of(cls: type[Message], version: int) -> Decoder:

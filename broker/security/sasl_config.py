@@ -21,7 +21,6 @@ from client.credentials.jaas import MODULE_OF_MECHANISM
 from client.credentials.sasl_properties import SaslProperties
 from client.escaping import escape
 from protocol.sasl.scram import MECHANISMS as SCRAM_MECHANISMS
-from protocol.sasl.scram import as_text
 
 if TYPE_CHECKING:
     from client.credentials.stores import ReadFile
@@ -117,7 +116,7 @@ class SaslListenerConfig:
         tokens = TokenSecret(key) if key else None
         secrets = ScramSecrets(self._context.image, clock.wall_ms, tokens, random.uuid())
         kind = SCRAM_MECHANISMS[mechanism]
-        return lambda: ScramServer(kind, secrets.find, as_text(random.uuid()))
+        return lambda: ScramServer(kind, secrets.find, random.uuid().hex())
 
     def _bearer(self) -> Callable[[], SaslServer]:
         from broker.security.bearer_tokens import validator

@@ -253,7 +253,8 @@ static PyObject *encode_message(PyObject *module, PyObject *const *arguments, Py
 }
 
 PyDoc_STRVAR(encode_response_doc,
-             "encode_response(table, message, correlation_id, has_flexible_header, bytes_max) -> (parts, codes) | None\n\n"
+             "encode_response(table, message, correlation_id, has_flexible_header, bytes_max)\n"
+             "    -> (parts, codes) | None\n\n"
              "The parts begin with the size and the header. `codes` is the number of error codes if all are NONE,\n"
              "and -1 otherwise. It gives up if it would have to copy more than `bytes_max` bytes into one part.");
 

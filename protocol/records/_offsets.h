@@ -45,9 +45,8 @@ static int put_offset(Commit *commit, const Table *table, PyObject *partition)
                   put_field_at(value, table, partition, OFFSET_AT) &&
                   put_field_at(value, table, partition, LEADER_EPOCH_AT);
     size_t metadata_at = value->out.used + 2;
-    is_good = is_good &&
-              (value_at(table, partition, METADATA_AT) == Py_None ? put_number(value, 2, 0)
-                                                                  : put_field_at(value, table, partition, METADATA_AT)) &&
+    int is_null = value_at(table, partition, METADATA_AT) == Py_None;
+    is_good = is_good && (is_null ? put_number(value, 2, 0) : put_field_at(value, table, partition, METADATA_AT)) &&
               value->out.used - metadata_at <= commit->metadata_bytes_max && put_number(value, 8, commit->now_ms) &&
               begin_record(record, commit->count++) && put_with_length(record, key) && put_with_length(record, value) &&
               end_record(&commit->batch, record);

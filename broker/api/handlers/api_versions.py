@@ -12,8 +12,8 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from broker.api.api import BACKUP_API
 from broker.api.handlers.context import AnyContext, NodeServices
+from broker.metadata.encoded import EncodedResponse, encode_response
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import supported_features
@@ -23,8 +23,11 @@ _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
 """Clients push metrics to any broker that advertises these APIs, so they are hidden when metrics are off."""
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
+ApiRanges = tuple[tuple[int, int, int], ...]
+FeatureLevels = tuple[tuple[str, int], ...]
 
-def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsResponse:
+
+def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsResponse | EncodedResponse:
     version = context.api_version
     if version >= 3:
         _note_software(request, context)
@@ -35,33 +38,40 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
         meant, found = (request.cluster_id, request.node_id), (node.cluster_id, node.config.node_id)
         if meant != found:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
-    finalized = node.metadata.finalized_features()
-    is_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
-    served = (*node.apis, BACKUP_API.advertised) if is_backup else node.apis
+    levels, epoch = node.metadata.finalized_features()
+    content = version, node.apis, getattr(node, "telemetry", None) is not None, tuple(levels.items()), epoch
+    # The throttle time is in the middle of this response, where it cannot be set after encoding.
+    return _encoded_response(*content) if context.charges is None else _response(*content)
+
+
+def _response(
+    version: int, served: ApiRanges, has_telemetry: bool, levels: FeatureLevels, epoch: int
+) -> ApiVersionsResponse:
     return ApiVersionsResponse(
-        api_keys=list(_api_keys(served, getattr(node, "telemetry", None) is not None)),
+        api_keys=[
+            ApiVersionsResponse.ApiVersion(api_key=key, min_version=lowest, max_version=highest)
+            for key, lowest, highest in served
+            if has_telemetry or key not in _TELEMETRY
+        ],
         supported_features=[
-            ApiVersionsResponse.SupportedFeatureKey(name=name, min_version=levels.min, max_version=levels.max)
-            for name, levels in supported_features().items()
-            if version >= 4 or levels.min > 0
+            ApiVersionsResponse.SupportedFeatureKey(name=name, min_version=supported.min, max_version=supported.max)
+            for name, supported in supported_features().items()
+            if version >= 4 or supported.min > 0
         ],
         finalized_features=[
             ApiVersionsResponse.FinalizedFeatureKey(name=name, min_version_level=level, max_version_level=level)
-            for name, level in finalized.levels.items()
+            for name, level in levels
         ],
-        finalized_features_epoch=finalized.epoch,
+        finalized_features_epoch=epoch,
     )
 
 
-@lru_cache(maxsize=4)
-def _api_keys(
-    served: tuple[tuple[int, int, int], ...], has_telemetry: bool
-) -> tuple[ApiVersionsResponse.ApiVersion, ...]:
-    return tuple(
-        ApiVersionsResponse.ApiVersion(api_key=key, min_version=lowest, max_version=highest)
-        for key, lowest, highest in served
-        if has_telemetry or key not in _TELEMETRY
-    )
+@lru_cache(maxsize=8)
+def _encoded_response(
+    version: int, served: ApiRanges, has_telemetry: bool, levels: FeatureLevels, epoch: int
+) -> EncodedResponse:
+    """Cached, because every new connection asks."""
+    return encode_response(_response(version, served, has_telemetry, levels, epoch), version)
 
 
 def _note_software(request: ApiVersionsRequest, context: AnyContext) -> None:

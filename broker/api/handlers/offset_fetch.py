@@ -38,6 +38,9 @@ ResponseTopic = OffsetFetchResponse.OffsetFetchResponseTopics
 def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResult:
     if len(request.groups) > GROUPS_AT_ONCE:
         return _handle_slowly(request, context)
+    if len(request.groups) == 1:
+        fetched = _fetch(request.groups[0], request.require_stable, context)
+        return map_result(fetched, lambda group: OffsetFetchResponse(groups=[group]))
     if context.api_version >= BATCH_VERSION:
         responses = [_fetch(group, request.require_stable, context) for group in request.groups]
         return map_result(gather_results(responses), lambda groups: OffsetFetchResponse(groups=groups))

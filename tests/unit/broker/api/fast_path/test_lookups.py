@@ -1,18 +1,22 @@
-"""Cached Metadata responses and the fast path of ListOffsets equal the general path, while the cluster changes."""
+"""Cached responses and the fast path of ListOffsets equal the general path, while the cluster changes."""
 
 from __future__ import annotations
 
 from itertools import permutations
 from random import Random
 
+from msgspec.structs import replace
+
 from broker.api.handlers import list_offsets
 from broker.metadata import cache
 from broker.security.authorizer import Authorizer
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import METADATA
+from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.metadata.brokers import RegisterBrokerRecord
+from protocol.metadata.configs import FeatureLevelRecord
 from protocol.metadata.security import AccessControlEntryRecord, RemoveAccessControlEntryRecord
 from protocol.metadata.topics import PartitionChangeRecord
 from tests.support.quotas import quota_record
@@ -138,3 +142,17 @@ async def test_end_offsets(node, monkeypatch):
             monkeypatch.setattr(list_offsets._OffsetResults, "_end_offsets", lambda *_: None)
             assert await client.ask(request, version, ListOffsetsResponse) == found
     assert {each.offset for results in fast for each in results or ()} == {0, 1, 2}
+
+
+async def test_cached_api_versions_follow_features_and_quotas(node):
+    request = ApiVersionsRequest(client_software_name="test", client_software_version="1")
+    async with connected(node) as client:
+        for level in 1, 0, 1:
+            image = await node.publish(FeatureLevelRecord(name="share.version", feature_level=level))
+            cached = await client.ask(request, 4, ApiVersionsResponse)
+            assert ("share.version" in {each.name for each in cached.finalized_features}) == bool(level)
+            assert cached.finalized_features_epoch == image.offset
+        await node.publish(quota_record("request_percentage", 1e-6, client_id="test"))
+        general = await client.ask(request, 4, ApiVersionsResponse)
+        assert general.throttle_time_ms > 0
+        assert replace(general, throttle_time_ms=0, finalized_features_epoch=image.offset) == cached
