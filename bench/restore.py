@@ -33,7 +33,7 @@ def write_backup(s3: S3Server, prefix: str, megabytes: int, partitions: int, dir
         return
     with running_node(directory, {"barnabas.backup.url": s3.url(prefix)}) as node:
         create_topic(node.bootstrap, "records", partitions)
-        client = producer(node.bootstrap, {"batch.size": 16384, "enable.idempotence": True})
+        client = producer(node.bootstrap, {"batch.size": 16384, "enable.idempotence": True, "log_level": 0})
         value, count = os.urandom(RECORD_BYTES), megabytes * 1_000_000 // RECORD_BYTES
         for number in range(count):
             client.produce("records", value, partition=number // 16 % partitions)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ctypes
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from protocol.wire import Buffer
@@ -19,6 +21,7 @@ T = TypeVar("T")
 
 CONCURRENT_REQUESTS: Final = 8
 RETRY_PAUSES_S: Final = (0.2, 1.0, 3.0)
+_M_MMAP_THRESHOLD: Final = -3
 
 
 def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]:
@@ -34,6 +37,13 @@ def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Ite
             yield pending.popleft().result()
     finally:
         executor.shutdown(wait=False, cancel_futures=True)
+
+
+def release_large_buffers_at_once() -> None:
+    """Tells glibc to return freed buffers to the system. Otherwise each thread keeps its own, which doubles the memory
+    of a long download. This lasts for the process, so it is not for a node."""
+    with suppress(OSError, AttributeError):
+        ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, 1 << 20)
 
 
 def open_retrying_store(location: StoreLocation, files: Files | None = None) -> ObjectStore:

@@ -108,7 +108,7 @@ def run(options: argparse.Namespace) -> int:
     from restore.plan import Mode
     from restore.planning import RestoreOptions
     from restore.restoring import restore
-    from restore.store_access import concurrent_map, open_retrying_store
+    from restore.store_access import concurrent_map, open_retrying_store, release_large_buffers_at_once
     from storage.files import DiskFiles
     from storage.remote.errors import InvalidLocationError, StoreError
     from storage.remote.location import parse_url
@@ -133,6 +133,7 @@ def run(options: argparse.Namespace) -> int:
         initial_controllers=options.initial_controllers,
         schemas_topics=options.schemas_topic,
     )
+    release_large_buffers_at_once()
     try:
         result = restore(
             open_retrying_store(location),
