@@ -20,7 +20,7 @@ class Observation(NamedTuple):
     layout: Layout
     """A moving partition is shown at its destination. It is pinned, like one without a leader."""
     running: Moves
-    """The moves in progress, whichever tool started them."""
+    """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
     hidden_topics: set[str]
     """The topics that brokers store, but that are missing from the metadata: this user may not describe them, or they

@@ -91,7 +91,14 @@ def fill(bootstrap, topic, partitions, records):
 @contextmanager
 def started(bootstrap, words):
     line = [sys.executable, "-m", "barnabas", "cluster", *f"{words} -y {ANY_DISK}".split(), "-b", bootstrap]
-    with subprocess.Popen(line, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        line,
+        cwd=ROOT,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        text=True,
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # A background job inherits SIG_IGN.
+    ) as process:
         try:
             yield process
         finally:
@@ -188,6 +195,7 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         executor = "commands.clusters.cluster.executor"
         with mock.patch(f"{executor}.wait", cancel), mock.patch(f"{executor}.PROPAGATION_S", 0):
             assert "was cancelled or replaced" in refusal(bootstrap, "rebalance --throttle 10KB")
+        wait_until(lambda: not throttles(bootstrap) and replica_counts(bootstrap)[1] == 6)
 
         # Another tool's move is awaited, and keeps its throttle.
         rows_of(bootstrap, "cluster reassign theirs --brokers 2 --throttle 1KB --no-wait -y")

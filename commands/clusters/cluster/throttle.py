@@ -19,7 +19,7 @@ from admin.balance.observe import running_moves
 from client.advice import command
 from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs, describe_configs
-from client.errors import ClientError, RefusedError
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.log_dirs import describe_log_dirs
 from client.reassignments import reassignments
 from client.topics import topic_names
@@ -80,7 +80,7 @@ def marked_rate(rate: int) -> int:
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
     """Throttles the moves to a marked rate, and leaves a user's lists and rates as they are. Idempotent.
 
-    Returns the brokers whose own rates apply instead.
+    Returns the brokers whose own rates apply instead. Raises UnreachableError if it has to be retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -102,6 +102,10 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
         keys += [DIRECTORY_RATE] if broker in relocating and DIRECTORY_RATE not in own[broker] else []
         if keys:
             alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(keys, str(rate)))
+    # A move between directories is not ordered with settings by the metadata log, so it could overtake its throttle.
+    for broker in sorted(relocating & there):
+        if DIRECTORY_RATE not in set().union(*_rates(client, broker)):
+            raise UnreachableError(f"Broker {broker} has not applied {DIRECTORY_RATE} yet")
     return keeping | {broker for broker in relocating & there if DIRECTORY_RATE in own[broker]}
 
 
