@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
+from dataclasses import astuple, dataclass, field
 
 from broker.cluster.channel import ForwardingChannel
 from broker.environment.environment import Clock, Executor, Random
@@ -56,6 +56,12 @@ class TieringContext:
     new_connections: Callable[[], BrokerConnections]
     guards: Guards = field(default_factory=Guards)
     counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
+    """By topic. The counts of deleted topics are kept under the empty name, so that the totals never decrease."""
+
+    def forget_deleted_topics(self) -> None:
+        for topic in [each for each in self.counters if each and each not in self.image().topics.by_name]:
+            both = zip(astuple(self.counters.pop(topic)), astuple(self.counters[""]), strict=True)
+            self.counters[""] = TopicCounters(*map(sum, both))
 
     @property
     def config(self) -> NodeConfig:

@@ -50,11 +50,6 @@ def uncopied_segments(log: Log) -> Sequence[Segment]:
     return segments[floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) :]
 
 
-def copy_lag(log: Log) -> CopyLag:
-    closed = () if log.config.is_copy_disabled else uncopied_segments(log)[:-1]
-    return CopyLag(len(closed), sum(each.size for each in closed))
-
-
 def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> bool:
     """Whether the first of the segments has reached remote.copy.lag.ms or .bytes. This may read its time index."""
     if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
@@ -83,30 +78,56 @@ class SegmentCopier:
         self.last_errors: dict[Replica, str] = {}
         """Why the latest attempt failed. `TieringStatus` shows and prunes it."""
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+        self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
         """Only for replicas that are in the queue after a successful copy."""
 
     def schedule(self, replica: Replica) -> None:
+        if self._next_end_offset(replica) is None:
+            self._waiting_since_s.pop(replica, None)
+            return
+        self._waiting_since_s.setdefault(replica, self._context.clock.monotonic())
         if self._has_candidate(replica):
             self.queue.add(replica)
 
-    def _has_candidate(self, replica: Replica) -> bool:
+    def forget_stopped(self) -> None:
+        for replica in [each for each in self._waiting_since_s if each.is_stopped or not each.log.config.is_tiered]:
+            del self._waiting_since_s[replica]
+
+    def lag(self, replica: Replica) -> CopyLag:
+        """Returns the closed segments that are not copied."""
+        closed = () if replica.log.config.is_copy_disabled else uncopied_segments(replica.log)[:-1]
+        return CopyLag(len(closed), sum(each.size for each in closed))
+
+    def stalled_s(self, replica: Replica) -> float:
+        """Returns for how long a segment has been due without any copy of the partition finishing, for any reason."""
+        now_s = self._context.clock.monotonic()
+        return now_s - self._waiting_since_s.get(replica, now_s)
+
+    def _next_end_offset(self, replica: Replica) -> int | None:
+        """Returns the end of the first closed segment that this broker has to copy."""
         log = replica.log
         if not replica.state.is_leader or replica.is_stopped or not log.config.is_tiered or log.config.is_copy_disabled:
-            return False
+            return None
         segments = log.segments
         following = floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) + 1
         return (
-            following < len(segments)
-            and segments[following].base_offset <= log.last_stable_offset
+            segments[following].base_offset if following < len(segments) and self._context.guards.may_write() else None
+        )
+
+    def _has_candidate(self, replica: Replica) -> bool:
+        end_offset = self._next_end_offset(replica)
+        return (
+            end_offset is not None
+            and end_offset <= replica.log.last_stable_offset
             and self._metadata.is_loaded(key_of(replica))
-            and self._context.guards.may_write()
         )
 
     async def _step(self, replica: Replica) -> bool:
         known = self._producers.pop(replica, None)
         await self.quota.wait()
         if not self._has_candidate(replica):
+            self.schedule(replica)
             return False
         try:
             return await self._copy_next(replica, known)
@@ -130,6 +151,7 @@ class SegmentCopier:
         segment, end_offset, lane = uncopied[0], uncopied[1].base_offset, context.read_lane(log)
         prefix = log.segments[: floor_of(log.segments, end_offset) + 1]
         if not await lane.run(is_copy_due, uncopied, log.config, context.clock.wall_ms()):
+            self._waiting_since_s.pop(replica, None)
             return False
         if self.quota.throttle_ms():
             return True  # Another copy has started meanwhile.
@@ -150,6 +172,7 @@ class SegmentCopier:
         # Without progress, the same segment would be copied in a tight loop.
         if max(log.tiered_end_offset, log.log_start_offset) < end_offset:
             return False
+        self._waiting_since_s[replica] = context.clock.monotonic()
         self._producers[replica] = KnownProducers(end_offset, files.indexes.producer_snapshot)
         return True
 

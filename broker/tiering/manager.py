@@ -135,8 +135,8 @@ class RemoteLogManager:
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)
             await slicer.pause()
-        for topic in [each for each in context.counters if each not in context.image().topics.by_name]:
-            del context.counters[topic]
+        self.copier.forget_stopped()
+        context.forget_deleted_topics()
 
     async def _skip_deleted_offsets(self, replica: Replica) -> None:
         """Raises the log start offset to the first record that exists. An earlier leader may have deleted segments

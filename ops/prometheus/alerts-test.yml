@@ -187,6 +187,30 @@ tests:
               summary: "Nothing is written to a topic"
               description: "Nothing was written to t for 10 minutes."
 
+  - name: "tiered storage: an outage of the store"
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_tiered_copy_stalled_seconds{job="barnabas", instance="n1", topic="t"}', values: "0+60x40"}
+      - {series: 'barnabas_tiered_copy_stalled_seconds{job="barnabas", instance="n1"}', values: "0+60x40"}
+      - {series: 'kafka_server_brokertopicmetrics_remotefetcherrors_total{job="barnabas", instance="n1", topic="t"}', values: "0+5x40"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: TieredCopyStalled}
+      - eval_time: 20m
+        alertname: TieredCopyStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, topic: "t"}
+            exp_annotations:
+              summary: "Segments of t are not copied to remote storage"
+              description: "They stay on the disk, which will fill up; `barnabas doctor` and the leader's log name the reason."
+      - {eval_time: 5m, alertname: TieredReadErrors}
+      - eval_time: 20m
+        alertname: TieredReadErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, topic: "t"}
+            exp_annotations:
+              summary: "Remote segments of t cannot be read"
+              description: "Consumers of old records are waiting; the leader's log names the reason."
+
   - name: "a node of three is gone: each fault is one alert, and another cluster is well"
     interval: 1m
     input_series:

@@ -95,6 +95,20 @@ groups:
         annotations:
           summary: "{{ $labels.request }} requests fail by a mistake of the broker"
           description: "The log of the node has a traceback; please report it."
+      - alert: TieredCopyStalled
+        expr: max without (instance, pod) (barnabas_tiered_copy_stalled_seconds{topic!=""}) > 900
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Segments of {{ $labels.topic }} are not copied to remote storage"
+          description: "They stay on the disk, which will fill up; `barnabas doctor` and the leader's log name the reason."
+      - alert: TieredReadErrors
+        expr: sum without (instance, pod) (rate(kafka_server_brokertopicmetrics_remotefetcherrors_total{topic!=""}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Remote segments of {{ $labels.topic }} cannot be read"
+          description: "Consumers of old records are waiting; the leader's log names the reason."
       - alert: BackupTooOld
         expr: min without (instance, pod) (barnabas_backup_age_seconds) > 300
         for: 1m

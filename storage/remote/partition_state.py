@@ -74,12 +74,22 @@ class Lineage(NamedTuple):
 class RemotePartition:
     """The segments of one partition that are not completely deleted."""
 
-    __slots__ = ("_longest", "_with_aborts", "by_id", "copying", "deleting", "finished", "finished_bytes")
+    __slots__ = (
+        "_longest",
+        "_with_aborts",
+        "by_id",
+        "copying",
+        "deleting",
+        "deleting_bytes",
+        "finished",
+        "finished_bytes",
+    )
 
     def __init__(self) -> None:
         self.by_id: dict[Uuid, RemoteSegment] = {}
         self.copying: dict[Uuid, RemoteSegment] = {}
         self.deleting: dict[Uuid, RemoteSegment] = {}
+        self.deleting_bytes = 0
         self.finished: list[RemoteSegment] = []
         """The readable segments, by end offset."""
         self.finished_bytes = 0
@@ -121,8 +131,11 @@ class RemotePartition:
             self._longest = max(self._longest, segment.end_offset - segment.start_offset)
             if not segment.is_txn_index_empty:
                 insort(self._with_aborts, segment, key=_FIRST_OFFSET)
+        elif segment.state is SegmentState.COPY_STARTED:
+            self.copying[segment.id] = segment
         else:
-            (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id] = segment
+            self.deleting[segment.id] = segment
+            self.deleting_bytes += segment.size
 
     def _remove(self, segment: RemoteSegment) -> None:
         del self.by_id[segment.id]
@@ -131,8 +144,11 @@ class RemotePartition:
             self.finished_bytes -= segment.size
             if not segment.is_txn_index_empty:
                 _remove_sorted(self._with_aborts, segment, _FIRST_OFFSET)
+        elif segment.state is SegmentState.COPY_STARTED:
+            del self.copying[segment.id]
         else:
-            del (self.copying if segment.state is SegmentState.COPY_STARTED else self.deleting)[segment.id]
+            del self.deleting[segment.id]
+            self.deleting_bytes -= segment.size
 
     def ending_from(self, offset: int) -> Iterator[RemoteSegment]:
         """Yields the finished segments that end at or after the offset. The state must not change meanwhile."""

@@ -40,6 +40,8 @@ def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasN
     """A node with a topic of three partitions, and a member of a group that has read two thirds of it."""
     settings = {"log.flush.interval.messages": "5", CLASS: STANDARD, ALLOW_EVERYONE: "true", **PATIENT}
     settings["barnabas.backup.url"] = tmp_path_factory.mktemp("backup").as_uri()
+    settings["barnabas.tiered.url"] = tmp_path_factory.mktemp("tiered").as_uri()
+    settings["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
     with running_node(tmp_path_factory.mktemp("metrics"), settings) as node, client_of(node) as client:
         admin = AdminClient({"bootstrap.servers": node.bootstrap})
         admin.create_topics([NewTopic("orders", 3, 1)])["orders"].result(DEADLINE_S)
@@ -77,7 +79,7 @@ def hold_back(node: BarnabasNode, admin: AdminClient) -> None:
     quotas = {"producer_byte_rate": 1000.0, "consumer_byte_rate": 1.0, "request_percentage": 1e-4}
     with client_of(node) as client:
         alter_quotas(client, {"client-id": "test"}, {**quotas, "controller_mutation_rate": 0.01})
-    admin.create_topics([NewTopic("held", 1, 1)])["held"].result(DEADLINE_S)
+    admin.create_topics([NewTopic("held", 1, 1, config={"remote.storage.enable": "true"})])["held"].result(DEADLINE_S)
     assert produce(node.bootstrap, "held", bytes(20_000)) == 0
     partition = FetchRequest.FetchPartition(partition=0, partition_max_bytes=1000)
     topics = [FetchRequest.FetchTopic(topic="held", partitions=[partition])]

@@ -202,8 +202,9 @@ class Load:
 @pytest.fixture(scope="module")
 def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Prometheus, BarnabasNode]]:
     directory = tmp_path_factory.mktemp("prometheus")
+    stores = {f"barnabas.{name}.url": tmp_path_factory.mktemp(name).as_uri() for name in ("backup", "tiered")}
     with (
-        running_node(directory / "node", {"log.flush.interval.messages": "20", **PATIENT}) as node,
+        running_node(directory / "node", {"log.flush.interval.messages": "20", **PATIENT, **stores}) as node,
         Client(parse_addresses(node.bootstrap)) as client,
         prometheus_of(node.metrics_port, directory, ALERTS) as prometheus,
         Load(node),

@@ -28,6 +28,7 @@ from broker.web.metrics.page import Samples, Slices, add_histogram, labels_text,
 from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samples, replica_samples, topic_samples
 from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.request_samples import connection_samples, request_samples
+from broker.web.metrics.tiering_samples import tiering_samples
 from config.authorizer import CLASS, STANDARD
 from storage.directory import LogDirectories
 
@@ -113,6 +114,8 @@ class NodeSamples:
             self._broker_samples(samples)
             if node.broker.backup is not None and node.broker.backup.is_started:
                 backup_samples(node.broker.backup, samples)
+            if node.broker.tiering is not None:
+                await tiering_samples(node.broker.tiering, samples, slices)
             await slices.pause()
         quorum_samples(node, samples, earlier, self._clock.wall_ms())
         await slices.pause()

@@ -445,6 +445,60 @@ barnabas_transactions_completed_total | counter | outcome | Barnabas
 barnabas_transactions_timed_out_total | counter | | Barnabas
     Transactions aborted because they took too long.
 
+# Tiered storage
+kafka_server_brokertopicmetrics_remotecopyrequests_total | counter | topic? | BrokerTopicMetrics RemoteCopyRequestsPerSec
+    Uploads of segments to remote storage. Like this whole section, only on a broker with an object store.
+kafka_server_brokertopicmetrics_remotecopyerrors_total | counter | topic? | BrokerTopicMetrics RemoteCopyErrorsPerSec
+    Failed attempts to copy a segment.
+kafka_server_brokertopicmetrics_remotecopybytes_total | counter | topic? | BrokerTopicMetrics RemoteCopyBytesPerSec
+    Bytes of segments copied to remote storage.
+kafka_server_brokertopicmetrics_remotefetchrequests_total | counter | topic? | BrokerTopicMetrics RemoteFetchRequestsPerSec
+    Reads of remote segments, including those that the cache served.
+kafka_server_brokertopicmetrics_remotefetcherrors_total | counter | topic? | BrokerTopicMetrics RemoteFetchErrorsPerSec
+    Failed reads of remote segments.
+kafka_server_brokertopicmetrics_remotefetchbytes_total | counter | topic? | BrokerTopicMetrics RemoteFetchBytesPerSec
+    Bytes read from remote segments.
+kafka_server_brokertopicmetrics_remotedeleterequests_total | counter | topic? | BrokerTopicMetrics RemoteDeleteRequestsPerSec
+    Attempts to delete a remote segment.
+kafka_server_brokertopicmetrics_remotedeleteerrors_total | counter | topic? | BrokerTopicMetrics RemoteDeleteErrorsPerSec
+    Failed attempts to delete a remote segment.
+kafka_server_brokertopicmetrics_buildremotelogauxstaterequests_total | counter | topic? | BrokerTopicMetrics BuildRemoteLogAuxStateRequestsPerSec
+    Attempts of followers to start after the remote part of a log.
+kafka_server_brokertopicmetrics_buildremotelogauxstateerrors_total | counter | topic? | BrokerTopicMetrics BuildRemoteLogAuxStateErrorsPerSec
+    Failed attempts of followers to start after the remote part of a log.
+kafka_server_brokertopicmetrics_remotecopylagbytes | gauge | topic? | BrokerTopicMetrics RemoteCopyLagBytes
+    Bytes of closed segments that are not copied yet, in the partitions that this broker leads.
+kafka_server_brokertopicmetrics_remotecopylagsegments | gauge | topic? | BrokerTopicMetrics RemoteCopyLagSegments
+    Closed segments that are not copied yet, in the partitions that this broker leads.
+kafka_server_brokertopicmetrics_remotedeletelagbytes | gauge | topic? | BrokerTopicMetrics RemoteDeleteLagBytes
+    Bytes of remote segments whose deletion has started and not finished.
+kafka_server_brokertopicmetrics_remotedeletelagsegments | gauge | topic? | BrokerTopicMetrics RemoteDeleteLagSegments
+    Remote segments whose deletion has started and not finished.
+kafka_server_brokertopicmetrics_remotelogsizebytes | gauge | topic? | BrokerTopicMetrics RemoteLogSizeBytes
+    Bytes of remote segments, before compression, in the partitions that this broker leads.
+kafka_server_brokertopicmetrics_remotelogmetadatacount | gauge | topic? | BrokerTopicMetrics RemoteLogMetadataCount
+    Remote segments in any state, in the partitions that this broker leads.
+barnabas_tiered_copy_stalled_seconds | gauge | topic? | Barnabas
+    The longest time for which a partition has had a segment to copy, without finishing a copy.
+barnabas_tiered_store_up | gauge | | Barnabas
+    0 while the check of the object store fails. It runs at the start and after a failed request.
+barnabas_tiered_metadata_loaded | gauge | | Barnabas
+    1 once this broker has read all of __remote_log_metadata, which is created with the first tiered topic.
+barnabas_tiered_reads_in_progress | gauge | | Barnabas
+    Remote reads of fetches that have not finished.
+barnabas_tiered_read_seconds | histogram | | Barnabas
+    The duration of the remote reads of fetches.
+kafka_log_remote_remotelogmanager_retentionsizeinpercent | gauge | topic, partition | RemoteLogManager RetentionSizeInPercent
+    The size of a tiered partition as a percentage of retention.bytes; 0 without that limit.
+kafka_log_remote_remotelogmanager_localretentionsizeinpercent | gauge | topic, partition | RemoteLogManager LocalRetentionSizeInPercent
+    Its local size as a percentage of local.retention.bytes; 0 without that limit.
+kafka_log_remote_remotelogmanager_remotelogmanagertasksavgidle_percent | gauge | | RemoteLogManager RemoteLogManagerTasksAvgIdlePercent
+    The unused fraction of remote.log.manager.copier.thread.pool.size, from 0 to 1.
+kafka_server_remotelogmanager_remote_copy_throttle_time_avg | gauge | | RemoteLogManager remote-copy-throttle-time-avg
+    The average milliseconds by which the quota delayed copies in the last minute; NaN if it delayed none.
+kafka_server_remotelogmanager_remote_fetch_throttle_time_avg | gauge | | RemoteLogManager remote-fetch-throttle-time-avg
+    The average milliseconds by which the quota delayed remote reads in the last minute; NaN if it delayed none.
+
 # Backup
 barnabas_backup_age_seconds | gauge | | Barnabas
     Seconds since the backup last had all committed records; it stays low in an idle cluster. Only with barnabas.backup.url.

@@ -149,7 +149,8 @@ LOWERED = {"clientid"}
 THROTTLED = {f"kafka_server_{each}replication_byte_rate" for each in ("leader", "follower", "alterlogdirs")}
 """Apache Kafka has them once a replica has been throttled (ReplicationQuotaManager)."""
 UNSEEN = {*THROTTLED, "kafka_server_sharepartitionmetrics_inflightmessagecount"}
-"""Apache Kafka has the last one once a share group reads."""
+UNSEEN |= {name for name, metric in METRICS.items() if metric.section == "Tiered storage" and name.startswith("kafka")}
+"""Apache Kafka has the others once a share group reads, or with a plug-in for tiered storage."""
 
 
 @pytest.mark.long
