@@ -54,8 +54,8 @@ def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> 
     """Whether the first of the segments has reached remote.copy.lag.ms or .bytes. This may read its time index."""
     if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
         return True
-    # A timestamp in the future would otherwise hold back all later segments.
-    if config.copy_lag_ms > 0 and not 0 <= now_ms - segments[0].largest_timestamp() < config.copy_lag_ms:
+    # A timestamp far in the future would otherwise hold back all later segments.
+    if 0 < config.copy_lag_ms <= abs(now_ms - segments[0].largest_timestamp()):
         return True
     return 0 < config.copy_lag_bytes <= sum(each.size for each in segments[1:])
 
@@ -83,8 +83,8 @@ class SegmentCopier:
         """Only for replicas that are in the queue after a successful copy."""
 
     def schedule(self, replica: Replica) -> None:
-        if self._next_end_offset(replica) is None:
-            self._waiting_since_s.pop(replica, None)
+        if self._next_end_offset(replica) is None or self._context.config.barnabas_read_only:
+            self._end_wait(replica)
             return
         self._waiting_since_s.setdefault(replica, self._context.clock.monotonic())
         if self._has_candidate(replica):
@@ -92,7 +92,11 @@ class SegmentCopier:
 
     def forget_stopped(self) -> None:
         for replica in [each for each in self._waiting_since_s if each.is_stopped or not each.log.config.is_tiered]:
-            del self._waiting_since_s[replica]
+            self._end_wait(replica)
+
+    def _end_wait(self, replica: Replica) -> None:
+        self._waiting_since_s.pop(replica, None)
+        self.last_errors.pop(replica, None)
 
     def lag(self, replica: Replica) -> CopyLag:
         """Returns the closed segments that are not copied."""
@@ -111,9 +115,7 @@ class SegmentCopier:
             return None
         segments = log.segments
         following = floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) + 1
-        return (
-            segments[following].base_offset if following < len(segments) and self._context.guards.may_write() else None
-        )
+        return segments[following].base_offset if following < len(segments) else None
 
     def _has_candidate(self, replica: Replica) -> bool:
         end_offset = self._next_end_offset(replica)
@@ -121,6 +123,7 @@ class SegmentCopier:
             end_offset is not None
             and end_offset <= replica.log.last_stable_offset
             and self._metadata.is_loaded(key_of(replica))
+            and self._context.guards.may_write()
         )
 
     async def _step(self, replica: Replica) -> bool:
@@ -129,10 +132,12 @@ class SegmentCopier:
         if not self._has_candidate(replica):
             self.schedule(replica)
             return False
+        log, end_offset = replica.log, self._next_end_offset(replica)
         try:
             return await self._copy_next(replica, known)
         except Exception as error:
-            if not replica.is_stopped:
+            # A copy may also fail because its segment was deleted or moved, or another broker leads by now.
+            if replica.log is log and self._next_end_offset(replica) == end_offset:
                 self._report(replica, error)
             return False
 

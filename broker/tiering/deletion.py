@@ -25,8 +25,9 @@ from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
 from protocol.errors import ApiError, StorageError
 from raft.log_throttle import LogThrottle
+from storage.log import Log
 from storage.remote.errors import StoreError
-from storage.remote.expiration import failed_copies, obsolete_segments, retained_start
+from storage.remote.expiration import LocalPart, failed_copies, obsolete_segments, retained_start
 from storage.remote.partition_state import PartitionKey
 from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
 
@@ -84,9 +85,8 @@ class SegmentDeleter:
     async def _expired(self, replica: Replica) -> list[RemoteSegment]:
         context, log, leader_epoch = self._context, replica.log, replica.state.leader_epoch
         now_ms, config = context.clock.wall_ms(), log.config
-        local_bytes = sum(each.size for each in uncopied_segments(log))
         segments = self._metadata.segments_of(replica)
-        retention = retained_start(segments, lineage_of(log), config, log.log_start_offset, local_bytes, now_ms)
+        retention = retained_start(segments, lineage_of(log), config, log.log_start_offset, _local_part(log), now_ms)
         start_offset = await compute_in_slices(retention, context.clock)
         if start_offset > log.log_start_offset:
             # A deposed leader might apply retention settings that have changed since.
@@ -157,6 +157,15 @@ class SegmentDeleter:
         if segments and self._context.guards.may_write():
             node_id, now_ms = self._context.config.node_id, self._context.clock.wall_ms()
             await self._metadata.write([update_of(each, state, node_id, now_ms) for each in segments])
+
+
+def _local_part(log: Log) -> LocalPart:
+    first, *later = uncopied_segments(log)
+    start_offset = max(log.tiered_end_offset, first.base_offset)
+    end_offset = later[0].base_offset if later else log.log_end_offset
+    # An earlier leader rolled at other offsets, so the first segment may be partly copied.
+    size = first.size * (end_offset - start_offset) // max(end_offset - first.base_offset, 1)
+    return LocalPart(start_offset, size + sum(each.size for each in later))
 
 
 def _first_batch(segments: Iterable[RemoteSegment]) -> list[RemoteSegment]:

@@ -121,7 +121,6 @@ class RemoteLogManager:
         context = self.context
         slicer = TimeSlicer(context.clock)
         tiered = [replica for replica in context.replicas if replica.log.config.is_tiered]
-        self.status.forget_stopped()
         if tiered and not self.metadata.exists and self.guards.may_write():
             await self.metadata.create()
         for replica in tiered:
@@ -130,7 +129,6 @@ class RemoteLogManager:
                 if replica.state.is_leader:
                     await self._skip_deleted_offsets(replica)
                 self.copier.schedule(replica)
-                self.status.observe(replica)
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)

@@ -7,31 +7,37 @@ segments twice, and leaves failed copies until retention reaches them.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator
+from typing import NamedTuple
 
 from storage.log_config import LogConfig
 from storage.remote.partition_state import Lineage, RemotePartition
 from storage.remote.segment_metadata import RemoteSegment
 
 
-def retained_start(
-    partition: RemotePartition, lineage: Lineage, config: LogConfig, start_offset: int, local_bytes: int, now_ms: int
-) -> Generator[None, None, int]:
-    """Returns the log start offset after retention, as a generator that yields wherever it can be interrupted.
+class LocalPart(NamedTuple):
+    """The end of a log, from the first offset that is not known to be copied."""
 
-    `local_bytes` is the size of the local segments that are not copied yet."""
-    if not config.deletes_old_segments:
-        return start_offset
+    start_offset: int
+    size: int
+
+
+def retained_start(
+    partition: RemotePartition, lineage: Lineage, config: LogConfig, start_offset: int, local: LocalPart, now_ms: int
+) -> Generator[None, None, int]:
+    """Returns the log start offset after retention, as a generator that yields wherever it can be interrupted."""
+    # Remote segments may also exist after a gap. They are part of `local`, and must not count twice.
+    lineage = lineage._replace(end_offset=local.start_offset)
     first = next(_log_segments(partition.ending_from(start_offset), lineage, start_offset), None)
-    if first is None:
+    if first is None or not config.deletes_old_segments:
         return start_offset
-    is_too_large = 0 <= config.retention_bytes <= partition.finished_bytes + local_bytes - first[1]
+    is_too_large = 0 <= config.retention_bytes <= partition.finished_bytes + local.size - first[1]
     if not is_too_large and not _is_too_old(first[0], config, now_ms):
         return start_offset
     segments = partition.finished.copy()
     excess_bytes = -1
     if is_too_large:
-        excess_bytes = local_bytes - config.retention_bytes
+        excess_bytes = local.size - config.retention_bytes
         for _, size in _log_segments(segments, lineage, start_offset):
             excess_bytes += size
             yield
@@ -49,7 +55,7 @@ def _is_too_old(segment: RemoteSegment, config: LogConfig, now_ms: int) -> bool:
 
 
 def _log_segments(
-    segments: Iterator[RemoteSegment] | Sequence[RemoteSegment], lineage: Lineage, offset: int
+    segments: Iterable[RemoteSegment], lineage: Lineage, offset: int
 ) -> Iterator[tuple[RemoteSegment, int]]:
     """Yields the log's segments from the offset on, each with its size less the share that an earlier one has too."""
     covered = 0

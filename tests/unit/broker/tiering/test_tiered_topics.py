@@ -1,0 +1,349 @@
+"""Tiered topics on one node: copies, reads, retention and deletion, also while the store fails."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+
+import pytest
+
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.records.batch import iter_batches
+from storage.producer_snapshot import decode_snapshot
+from tests.simulation.object_store import StoreFaults
+from tests.support import requests_in_memory as requests
+from tests.support.files_check import damage_in
+from tests.support.virtual_cluster import DATA
+from tests.unit.broker.tiering.tiered_cluster import (
+    FAILED_COPY_DELAY_S,
+    TOPIC,
+    TieredCluster,
+    value_at,
+    values,
+)
+
+BATCH_BYTES = 170
+SEGMENT_BYTES = 3 * BATCH_BYTES
+
+
+def on_cluster(size=1, settings=None):
+    """Runs the decorated coroutine function as the client of a new cluster."""
+
+    def decorate(test):
+        def run():
+            cluster = TieredCluster(size, settings)
+            cluster.run(functools.partial(test, cluster))
+
+        run.__name__ = test.__name__
+        return run
+
+    return decorate
+
+
+@on_cluster()
+async def test_records_are_read_from_remote_storage_also_after_a_restart(cluster):
+    await cluster.create()
+    await cluster.write_remote(3)
+    assert cluster.stored_offsets() == [0, 3, 6]
+    assert await cluster.read(4) == values(4, 10)
+    assert len((await cluster.fetch(0, max_bytes=1)).records) == BATCH_BYTES
+    await cluster.stop(*cluster.machines)
+    assert damage_in(cluster.machines[0].disk, [DATA]) == []
+    await cluster.start(*cluster.machines)
+    assert await cluster.read() == values(0, 10)
+    await asyncio.sleep(5)
+    assert cluster.stored_offsets() == [0, 3, 6]
+
+
+@on_cluster()
+async def test_list_offsets(cluster):
+    await cluster.create({"retention.ms": "-1"})
+    assert await cluster.list_offset(-2) == 0
+    await cluster.until(lambda: cluster.tiering.metadata.is_complete)
+    assert [await cluster.list_offset(each) for each in (-5, -6)] == [-1, 0]
+    await cluster.write_remote(3, [10, 20, 30, 15, 90, 50, 60, 90, 70, 80])
+    assert [await cluster.list_offset(each) for each in (-1, -2, -3, -4, -5, -6)] == [10, 0, 4, 9, 8, 9]
+    assert [await cluster.list_offset(each) for each in (0, 15, 31, 90, 91)] == [0, 1, 4, 4, -1]
+    await cluster.produce(b"latest", 95)
+    assert [await cluster.list_offset(each) for each in (91, -3)] == [10, 10]
+    assert await cluster.delete_records(5) == ErrorCode.NONE
+    assert [await cluster.list_offset(each) for each in (-2, 0, 61)] == [5, 5, 7]
+
+
+@on_cluster(settings={"rsm.config.fetch.chunk.cache.size": "8192"})
+async def test_a_slow_store_delays_only_remote_reads(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    cluster.store.faults = StoreFaults(latency_s=8.0)
+    assert await cluster.list_offset(0, timeout_ms=100) == "REQUEST_TIMED_OUT"
+    started_s = cluster.loop.now
+    pending = await cluster.fetch(0)
+    assert (pending.error_code, pending.records, pending.high_watermark) == (0, b"", 7)
+    await cluster.produce(value_at(7))
+    assert await cluster.read(6) == values(6, 8)
+    assert cluster.loop.now - started_s < 1
+    assert await cluster.read() == values(0, 8)
+
+
+@on_cluster()
+async def test_a_fetch_that_would_not_wait_gets_remote_records(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    assert len((await cluster.fetch(0, max_wait_ms=0)).records) == SEGMENT_BYTES
+    assert len((await cluster.fetch(1, max_wait_ms=0, min_bytes=0)).records) == 2 * BATCH_BYTES
+
+
+@on_cluster()
+async def test_an_outage_keeps_local_segments_and_leaves_no_objects(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    cluster.store.faults = StoreFaults(late=1.0)
+    await cluster.write_segments(2)
+    await asyncio.sleep(10)
+    copier = cluster.tiering.copier
+    assert cluster.log.local_start_offset == 3
+    assert copier.lag(cluster.replica()) == (2, 2 * SEGMENT_BYTES)
+    assert copier.stalled_s(cluster.replica()) > 8
+    assert cluster.stored_offsets().count(3) > 1
+    cluster.store.begin_outage(5)
+    assert (await cluster.fetch(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    cluster.store.end_faults()
+    await cluster.until(lambda: cluster.log.local_start_offset == 9)
+    await cluster.until(lambda: cluster.stored_offsets() == [0, 3, 6], 3 * FAILED_COPY_DELAY_S)
+    assert copier.stalled_s(cluster.replica()) == 0
+    assert await cluster.read() == values(0, 10)
+
+
+@on_cluster()
+async def test_a_missing_object_is_an_error_that_skips_no_records(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    cluster.store.objects.clear()
+    assert (await cluster.fetch(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert await cluster.list_offset(0) == "KAFKA_STORAGE_ERROR"
+    assert await cluster.list_offset(-2) == 0
+
+
+@on_cluster()
+async def test_retention_by_size_by_time_and_by_delete_records(cluster):
+    await cluster.create({"retention.ms": "60000"})
+    await cluster.write_remote(4)
+    assert await cluster.delete_records(4) == ErrorCode.NONE
+    await cluster.until(lambda: cluster.stored_offsets() == [3, 6, 9])
+    assert (await cluster.fetch(3)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert await cluster.configure({"retention.bytes": str(SEGMENT_BYTES + BATCH_BYTES + 1)}) == ErrorCode.NONE
+    await cluster.until(lambda: cluster.stored_offsets() == [6, 9])
+    await asyncio.sleep(3)
+    assert await cluster.list_offset(-2) == 6
+    assert await cluster.read(6) == values(6, 13)
+    # The active segment is rolled and copied, and then expires too.
+    await cluster.until(lambda: cluster.log.log_start_offset == 13 and not cluster.store.objects)
+
+
+@pytest.mark.parametrize("keeps_power", [True, False])
+def test_retention_after_a_crash_before_the_checkpoint(keeps_power):
+    """Without power, the deleted local segments come back."""
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create({"retention.bytes": str(SEGMENT_BYTES), "flush.messages": "1"})
+        await cluster.write_segments(3)
+        await cluster.until(lambda: cluster.stored_offsets() == [6] and cluster.log.local_start_offset == 9)
+        cluster.machines[0].end(with_power=keeps_power)
+        await asyncio.sleep(1)
+        await cluster.start(*cluster.machines)
+        await asyncio.sleep(10)
+        assert await cluster.list_offset(-2) == 6
+        assert await cluster.read(6) == values(6, 10)
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_deleted_topic_is_removed_after_an_outage_and_a_restart(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    cluster.store.begin_outage(15)
+    assert await requests.delete(await cluster.connect(cluster.machines[0]), TOPIC) == ErrorCode.NONE
+    await asyncio.sleep(3)
+    await cluster.stop(*cluster.machines)
+    await cluster.start(*cluster.machines)
+    assert cluster.stored_offsets() == [0, 3]
+    await cluster.until(lambda: not cluster.stored_offsets())
+
+
+def test_another_cluster_on_the_same_prefix_keeps_its_objects():
+    first, second = TieredCluster(), TieredCluster()
+    second.store.objects, second.store.modified_ms = first.store.objects, first.store.modified_ms
+    second.machines[0]._rng.seed(2)
+
+    async def write():
+        await first.create()
+        await first.write_remote(2)
+
+    async def write_and_delete():
+        await second.create()
+        await second.write_remote(2)
+        assert second.stored_offsets() == [0, 0, 3, 3]
+        await requests.delete(await second.connect(second.machines[0]), TOPIC)
+        await second.until(lambda: len(second.stored_offsets()) == 2)
+        await asyncio.sleep(3 * FAILED_COPY_DELAY_S)
+
+    first.run(write)
+    objects = dict(first.store.objects)
+    second.run(write_and_delete)
+    assert second.store.objects == objects
+
+
+@on_cluster()
+async def test_guards_postpone_deletions_and_stop_copies(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    guards = cluster.tiering.guards
+    guards.may_delete = lambda segment: False
+    await cluster.delete_records(3)
+    await asyncio.sleep(5)
+    assert cluster.stored_offsets() == [0, 3]
+    guards.may_delete, guards.may_write = lambda segment: True, lambda: False
+    await cluster.write_segments(1)
+    await asyncio.sleep(5)
+    assert cluster.stored_offsets() == [0, 3]
+    guards.may_write = lambda: True
+    await cluster.until(lambda: cluster.stored_offsets() == [3, 6])
+
+
+@on_cluster()
+async def test_disabling_and_enabling_again(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    assert await cluster.configure({"remote.storage.enable": "false"}) == ErrorCode.INVALID_CONFIG
+    assert await cluster.configure({"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}) == 0
+    await cluster.until(lambda: not cluster.stored_offsets())
+    assert await cluster.list_offset(-2) == 6
+    assert await cluster.configure({"remote.storage.enable": "true"}) == ErrorCode.NONE
+    await cluster.write_remote(1)
+    assert await cluster.read(6) == values(6, 10)
+
+
+@on_cluster()
+async def test_disabled_copying_keeps_reads_and_retention(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    assert await cluster.configure({"remote.log.copy.disable": "true"}) == ErrorCode.INVALID_CONFIG
+    assert await cluster.configure({"remote.log.copy.disable": "true", "local.retention.bytes": "-2"}) == 0
+    await cluster.write_segments(2)
+    await asyncio.sleep(5)
+    assert cluster.stored_offsets() == [0, 3]
+    assert await cluster.read() == values(0, 13)
+    assert await cluster.configure({"retention.bytes": str(SEGMENT_BYTES)}) == ErrorCode.NONE
+    await cluster.until(lambda: cluster.log.log_start_offset == 9 and not cluster.stored_offsets())
+
+
+@on_cluster()
+async def test_copy_lag_by_size_and_by_time(cluster):
+    lag = {"remote.copy.lag.ms": "30000", "remote.copy.lag.bytes": str(2 * SEGMENT_BYTES)}
+    await cluster.create({**lag, "local.retention.bytes": "-2"})
+    await cluster.write_segments(4)
+    await asyncio.sleep(10)
+    assert cluster.stored_offsets() == [0, 3]
+    assert cluster.tiering.copier.stalled_s(cluster.replica()) < 2
+    await cluster.until(lambda: cluster.stored_offsets() == [0, 3, 6, 9], 30)
+    assert cluster.log.local_start_offset == 0
+
+
+@pytest.mark.parametrize("kind", ["copy", "fetch"])
+def test_quotas(kind):
+    settings = {"max.bytes.per.second": str(SEGMENT_BYTES // 2), "quota.window.num": "2"}
+    cluster = TieredCluster(1, {f"remote.log.manager.{kind}.{key}": value for key, value in settings.items()})
+
+    async def test():
+        await cluster.create()
+        started_s = cluster.loop.now
+        await cluster.write_remote(10)
+        written_s = cluster.loop.now
+        assert await cluster.read() == values(0, 31)
+        took_s = {"copy": written_s - started_s, "fetch": cluster.loop.now - written_s}
+        assert 15 < took_s.pop(kind) < 30
+        assert took_s.popitem()[1] < 6
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_missing_producer_snapshots_are_rebuilt(cluster):
+    await cluster.create()
+    cluster.store.begin_outage(5)
+    for sequence in range(3):
+        await cluster.produce(value_at(sequence), producer_id=7, producer_epoch=0, base_sequence=sequence)
+        cluster.roll()
+    disk = cluster.machines[0].disk
+    disk.remove(f"{DATA}/{TOPIC}-0/{1:020d}.snapshot")
+    disk.write_bytes(f"{DATA}/{TOPIC}-0/{2:020d}.snapshot", b"torn")
+    await cluster.until(lambda: cluster.log.tiered_end_offset == 3)
+    tiering = cluster.tiering
+    for segment in tiering.metadata.segments_of(cluster.replica()).finished:
+        (producer,) = decode_snapshot((await tiering.storage.fetch_indexes(segment)).producer_snapshot)
+        assert (producer.producer_id, producer.last_sequence) == (7, segment.end_offset)
+
+
+@on_cluster(settings={"log.dirs": f"{DATA},/other"})
+async def test_a_move_between_directories_keeps_the_remote_part(cluster):
+    await cluster.create()
+    await cluster.produce(value_at(0), producer_id=7, producer_epoch=0, base_sequence=0)
+    await cluster.write_remote(2)
+    target = DATA if cluster.log.log_dir != DATA else "/other"
+    cluster.machines[0].node.broker.replicas.moves.move(TopicPartition(TOPIC, 0), target)
+    await cluster.until(lambda: cluster.log.log_dir == target)
+    await asyncio.sleep(1)
+    cluster.machines[0].end(with_power=False)
+    await asyncio.sleep(1)
+    await cluster.start(*cluster.machines)
+    assert await cluster.read() == values(0, 7)
+    assert await cluster.produce(value_at(0), producer_id=7, producer_epoch=0, base_sequence=0) == 0
+    assert cluster.stored_offsets() == [0, 3]
+
+
+@pytest.mark.parametrize("skips_copied", [False, True])
+def test_a_new_replica_starts_after_the_remote_part_and_can_lead(skips_copied):
+    cluster = TieredCluster(3, {"follower.fetch.last.tiered.offset.enable": str(skips_copied)})
+    new = cluster.machines[1]
+
+    async def test():
+        await cluster.create({"local.retention.bytes": str(SEGMENT_BYTES)}, replicas=[1])
+        await cluster.produce(value_at(0), producer_id=7, producer_epoch=0, base_sequence=0)
+        await cluster.write_segments(3)
+        await cluster.until(lambda: cluster.log.local_start_offset == 6 and cluster.log.tiered_end_offset == 9)
+        await cluster.reassign([2])
+        await cluster.until(lambda: cluster.leader() is new)
+        assert (cluster.log.log_start_offset, cluster.log.local_start_offset) == (0, 9 if skips_copied else 6)
+        assert await cluster.read() == values(0, 10)
+        assert await cluster.produce(value_at(0), producer_id=7, producer_epoch=0, base_sequence=0) == 0
+        await asyncio.sleep(3)
+        assert cluster.stored_offsets() == [0, 3, 6]
+
+    cluster.run(test)
+
+
+@on_cluster(3, {"replica.lag.time.max.ms": "2000", "unclean.leader.election.interval.ms": "1000"})
+async def test_records_that_an_unclean_election_discarded_are_never_read(cluster):
+    first, second, _ = cluster.machines
+    await cluster.create({"unclean.leader.election.enable": "true"}, replicas=[1, 2])
+    await cluster.write_remote(1)
+    await cluster.stop(second)
+    await cluster.write_remote(2)
+    await cluster.stop(first)
+    await cluster.start(second)
+    await cluster.until(lambda: cluster.leader() is second)
+    assert [await cluster.produce(b"new") for _ in range(2)] == [4, 5]
+    cluster.roll()
+    await cluster.produce(b"new")
+    cluster.end_offset, expected = 7, [*values(0, 4), b"new", b"new", b"new"]
+    await cluster.until(lambda: cluster.log.local_start_offset == 6)
+    assert await cluster.read() == expected
+    await cluster.start(first)
+    await cluster.until(lambda: len(cluster.replica().state.isr) == 2)
+    await cluster.stop(second)
+    await cluster.until(lambda: cluster.leader() is first)
+    assert await cluster.read() == expected
+    assert [batch.base_offset for batch in iter_batches((await cluster.fetch(3)).records)] in ([3], [3, 4, 5])
