@@ -4,7 +4,7 @@ Two nodes run side by side, one with a backup and one without, and the Java clie
 
     throughput   records of 100 bytes with acks=all to 10 partitions, as fast as one producer can
     latency      the 99th percentile from producer to consumer, at 1,000 records per second
-    partitions   with 10,000 partitions: the CPU time of an idle node, and the longest loop iteration of the backup
+    partitions   with 10,000 partitions: the CPU time of an idle node, and the longest loop iterations
 
 A measurement lasts at least one backup interval, and the backup catches up before the other node's turn.
 """
@@ -32,6 +32,7 @@ from tests.support.s3_server import S3Server
 from tests.support.tiering import store_processes
 from tests.support.waiting import wait_until
 from tests.support.wire import ask
+from tests.support.wire import produce as produce_record
 
 RECORD_BYTES = 100
 RECORDS_PER_S = 1000
@@ -119,21 +120,21 @@ def partitions(directory: Path, url: str, environ: Mapping[str, str]) -> None:
     turns = directory / "turns"
     for label, settings in (("without", {}), ("with", {"barnabas.backup.url": url})):
         with running(WatchedNode(directory / f"many-{label}", settings), {**environ, FILE: str(turns)}) as node:
-            create_topic(node.bootstrap, "many", partitions=PARTITIONS)
+            for number in range(10):
+                create_topic(node.bootstrap, f"many-{number}", partitions=PARTITIONS // 10)
             wait_until(lambda: len(os.listdir(node.data)) > PARTITIONS, "all logs exist")
             time.sleep(INTERVAL_S)
             wait_until_backed_up(node)
             before_s = cpu_clock_s(node.pid)
             time.sleep(3 * INTERVAL_S)
             report(f"idle {label} backup: {(cpu_clock_s(node.pid) - before_s) / (3 * INTERVAL_S):.2%} of a core")
-            if settings:
-                turns.write_text("")
-                for number in range(3):
-                    create_topic(node.bootstrap, f"change-{number}")
-                    wait_until_backed_up(node)
-    lines = [line for line in turns.read_text().splitlines() if "backup" in line]
-    for line in sorted(lines, key=lambda line: -float(line.split()[1]))[:3]:
-        report(f"loop iteration in ms: {line.split(None, 1)[1]}")
+            turns.write_text("")
+            for number in range(3):
+                assert produce_record(node.bootstrap, "many-0", b"%d" % number) == 0
+                time.sleep(INTERVAL_S)
+            noted = [line.split(None, 1)[1] for line in turns.read_text().splitlines()]
+            for line in sorted(noted, key=lambda line: -float(line.split()[0]))[:4]:
+                report(f"    loop iteration in ms: {line}")
 
 
 def main() -> None:

@@ -24,6 +24,7 @@ RETRY_S: Final = 0.1
 """The delay after the first failed attempt. It doubles up to the interval."""
 QUIET_INTERVALS: Final = 3
 """How long attempts may fail for ordinary reasons before the status says so."""
+SLOW_POINT_S: Final = 30.0
 WARNING_INTERVAL_S: Final = 60.0
 CLOCK_SKEW_MS: Final = 60_000
 
@@ -43,7 +44,16 @@ class BackupService:
         self._started_ms = self._clock.wall_ms()
         self._succeeded_s = self._clock.monotonic()
         self._is_fenced = False
-        self.status = BackupStatus()
+        self._status = BackupStatus()
+
+    @property
+    def status(self) -> BackupStatus:
+        """A store that hangs raises no error, so a lack of progress counts as a failure too."""
+        silence_s = self._clock.monotonic() - self._succeeded_s
+        if self._status.state is State.OK and silence_s > QUIET_INTERVALS * self._context.interval_s + SLOW_POINT_S:
+            reason = f"the next point has been in progress for {silence_s:.0f} s; the store may be too slow"
+            return replace(self._status, state=State.FAILING, reason=reason)
+        return self._status
 
     @property
     def is_started(self) -> bool:
@@ -104,10 +114,10 @@ class BackupService:
     async def _step(self) -> None:
         brokers = self._context.image().cluster.brokers.values()
         coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
-        if coordinator_id is None:
-            raise RetryError("no broker is active")
         if self._is_fenced:
             return
+        if coordinator_id is None:
+            raise RetryError("no broker is active")
         if coordinator_id == self._context.config.node_id:
             await self._coordinate()
             return
@@ -116,7 +126,7 @@ class BackupService:
             self._coordinator, self._writer = None, PointWriter(self._context)
         status = (await self._brokers.call(coordinator_id, GetStatus())).status
         assert status is not None
-        self.status = replace(status, current_ms=max(status.current_ms, self.status.current_ms))
+        self._status = replace(status, current_ms=max(status.current_ms, self._status.current_ms))
 
     async def _coordinate(self) -> None:
         if self._coordinator is None:
@@ -131,6 +141,8 @@ class BackupService:
     def _failed(self, error: Exception) -> None:
         if isinstance(error, FencedError):
             self._is_fenced = True
+        elif self._status.state is State.FENCED and self._coordinator is None:
+            return  # It stays fenced while the coordinator cannot be reached.
         if isinstance(error, RetryError):
             if self.status.point == 0 and self._writer.is_owner:
                 self._report(State.STARTING, f"there is no backup yet: {error}")
@@ -139,21 +151,26 @@ class BackupService:
         elif isinstance(error, BackupError | StoreError):
             self._report(error.state if isinstance(error, BackupError) else State.FAILING, str(error))
         else:
-            logger.error("The backup failed unexpectedly", exc_info=error)
+            if self._warnings.is_due(type(error), self._clock.monotonic()):
+                logger.error("The backup failed unexpectedly", exc_info=error)
             # The draft may be half updated.
             self._writer.close()
             self._coordinator, self._writer = None, PointWriter(self._context)
             self._report(State.FAILING, f"an internal error: {error!r}")
 
     def _report(self, state: State, reason: str) -> None:
-        before, writer, location = self.status, self._writer, self._context.store.location
-        self.status = replace(before, state=state, reason=reason)
+        before, writer, location = self._status, self._writer, self._context.store.location
+        self._status = replace(before, state=state, reason=reason)
         if self._coordinator is not None:
             current_ms = max(before.current_ms, self._coordinator.current_ms)
-            self.status = replace(self.status, current_ms=current_ms, is_owner=writer.is_owner and not self._is_fenced)
+            self._status = replace(
+                self._status, current_ms=current_ms, is_owner=writer.is_owner and not self._is_fenced
+            )
         if writer.latest is not None:
             header = writer.latest.header
-            self.status = replace(self.status, point=header.number, point_ms=header.time_ms, oldest_ms=writer.oldest_ms)
+            self._status = replace(
+                self._status, point=header.number, point_ms=header.time_ms, oldest_ms=writer.oldest_ms
+            )
         if state is State.OK:
             if before.state is not State.OK:
                 logger.info("The backup in %s is up to date, at point %d", location, self.status.point)

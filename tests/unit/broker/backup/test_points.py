@@ -244,3 +244,15 @@ async def test_a_dead_store_delays_no_produce_and_is_reported(cluster):
     assert cluster.machines[0].node.broker.backup.age_s > 15
     await cluster.until_backed_up()
     assert cluster.values("orders") == [b"value"] * 40
+
+
+@run()
+async def test_a_store_that_hangs_is_reported_and_delays_a_stop_only_by_its_timeout(cluster):
+    await cluster.until_backed_up()
+    cluster.store.faults.latency_s = 1e6
+    await cluster.create("orders")
+    assert "has been in progress" in (await cluster.until_state("failing")).reason
+    begun_s = cluster.loop.now
+    await cluster.stop(*cluster.machines)
+    assert cluster.loop.now - begun_s < 22
+    assert not cluster.chain.latest().is_clean_stop
