@@ -88,7 +88,7 @@ def node_properties(pod: str, settings: Settings, password: str, host_ip: str) -
         found["gateway.host"] = "0.0.0.0"
         found["gateway.registry.port"] = 8081
         found["gateway.registry.config"] = RUN / "registry.properties"
-    return found | settings["config"]
+    return {**found, **settings["config"]}
 
 
 def _external_address(external: Mapping[str, Any], ordinal: int, host_ip: str) -> str:
@@ -126,7 +126,7 @@ def _plain_login(password: str, *more_keys: str) -> str:
 
 
 def client_properties(settings: Settings, password: str) -> Properties:
-    """Returns the properties of a client of the internal listener, with the rights of a node."""
+    """Returns the properties of a client of the internal listener, with the permissions of a node."""
     found: Properties = {"security.protocol": settings["protocol"]}
     if has_tls(settings):
         found |= TRUST_STORE
