@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 enum { FILES = 100, MIN_PARTITIONS = 12, INPUT_BYTES = 2 << 20, OUTPUT_BYTES = 4 << 20, SENDFILE_MIN_BYTES = 8192 };
+enum { BATCH_BYTES = 16205 };
 enum { SIZE, RESPONSE_BYTES, WRITES, READS, BYTES_EACH, FIELDS };
 
 typedef struct {
@@ -88,7 +89,8 @@ int main(int argc, char **argv) {
     if (argc != 3) return fputs("usage: floor PORT DIRECTORY\n", stderr), 2;
     for (int i = 0; i < FILES; i++) files[i] = checked(open(argv[2], O_TMPFILE | O_WRONLY, 0600), "open");
     source = checked(open(argv[2], O_TMPFILE | O_RDWR, 0600), "open");
-    checked(write(source, output, OUTPUT_BYTES), "write");
+    /* In pieces, as a log is written: one large write would get larger pages, which are cheaper to send. */
+    for (int i = 0; i < OUTPUT_BYTES / BATCH_BYTES; i++) checked(write(source, output, BATCH_BYTES), "write");
 
     int listener = socket(AF_INET, SOCK_STREAM, 0), poller = epoll_create1(0), on = 1;
     struct sockaddr_in address = {AF_INET, htons(atoi(argv[1])), {htonl(INADDR_LOOPBACK)}, {0}};

@@ -110,9 +110,8 @@ def _slower(results: Results) -> list[tuple[str, RowResult]]:
 
 def _slower_sentence(results: Results) -> str:
     names = [f'"{name}"' for name, _ in _slower(results)]
-    if not names:
-        return "Kafka is faster at none of them."
-    return f"Kafka is faster at {len(names)} of them: {', '.join(names)}."
+    verdict = f"{len(names)} of them: {', '.join(names)}" if names else "none of them"
+    return f"Kafka is faster at {verdict}. See [capacity](docs/performance.md#capacity-per-core)."
 
 
 def _slower_table(results: Results) -> str:

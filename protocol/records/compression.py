@@ -46,15 +46,8 @@ _U32_LE = Struct("<I")
 _U32_BE = Struct(">I")
 _XERIAL_MAGIC: Final = b"\x82SNAPPY\x00"
 _XERIAL_HEADER: Final = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
-_XERIAL_START: Final = Struct(">16sI")
-"""The header and the size of the first block."""
 _XERIAL_BLOCK_BYTES: Final = 32 * 1024
 _LZ4_MAGIC: Final = 0x184D2204
-_LZ4_HEADER: Final = _U32_LE.pack(_LZ4_MAGIC) + b"\x60\x40\x82"
-"""Independent blocks of 64 KB without checksums or a content size, and the header's own checksum."""
-_LZ4_START: Final = Struct("<7sI")
-_LZ4_END: Final = bytes(4)
-_LZ4_BLOCK_BYTES: Final = 64 * 1024
 _ZSTD_MAGIC: Final = 0xFD2FB528
 _ZSTD_BLOCK_BYTES_MAX: Final = 128 * 1024
 _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
@@ -71,14 +64,6 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
 def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> bytes:
     """Decompresses a records section. Raises DecodeError if it is malformed, of an unknown codec, or exceeds
     `max_bytes`."""
-    fast_path = _FAST_PATHS.get(codec)
-    if fast_path is not None and (output := fast_path(data, max_bytes)) is not None:
-        return output
-    return decompress_any_framing(codec, data, max_bytes)
-
-
-def decompress_any_framing(codec: int, data: Buffer, max_bytes: int) -> bytes:
-    """The general path of `decompress`. Its fast paths take only a single block, and leave all errors to this."""
     decompressor = _DECOMPRESSORS.get(codec)
     if decompressor is None:
         raise DecodeError(f"unknown compression type {codec}")
@@ -159,43 +144,20 @@ def _compress_snappy(data: Buffer, level: int | None) -> bytes:
     return b"".join(parts)
 
 
-def _decompress_snappy_block(data: Buffer, max_bytes: int) -> bytes | None:
-    """The fast path for a raw block, or a stream of one."""
-    import cramjam
-
-    if data[:8] == _XERIAL_MAGIC:
-        if len(data) < _XERIAL_START.size or _XERIAL_START.unpack_from(data) != (
-            _XERIAL_HEADER,
-            len(data) - _XERIAL_START.size,
-        ):
-            return None
-        data = data[_XERIAL_START.size :]
-    try:
-        return bytes(cramjam.snappy.decompress_raw(data)) if _snappy_size(data) <= max_bytes else None
-    except (DecodeError, cramjam.DecompressionError):
-        return None
-
-
 def _decompress_snappy(data: Buffer, max_bytes: int) -> bytes:
     import cramjam
 
     view = memoryview(data)
-    chunks = _xerial_chunks(view) if bytes(view[:8]) == _XERIAL_MAGIC else [view]
-    sizes = [_snappy_size(chunk) for chunk in chunks]
-    total = sum(sizes)
-    if total > max_bytes:
+    chunks = _xerial_chunks(view) if view[:8] == _XERIAL_MAGIC else [view]
+    sizes = list(map(_snappy_size, chunks))
+    if sum(sizes) > max_bytes:
         raise _too_large("snappy", max_bytes)
-    output = bytearray(total)
-    target = memoryview(output)
-    position = 0
     try:
-        for chunk, size in zip(chunks, sizes, strict=True):
-            if size:
-                cramjam.snappy.decompress_raw_into(chunk, target[position : position + size])
-                position += size
+        return b"".join(
+            [cramjam.snappy.decompress_raw(chunk) for chunk, size in zip(chunks, sizes, strict=True) if size]
+        )
     except cramjam.DecompressionError as error:
         raise DecodeError(f"malformed snappy data: {error}") from None
-    return bytes(output)
 
 
 def _xerial_chunks(view: memoryview) -> list[memoryview]:
@@ -208,7 +170,7 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
     position = 16
     chunks_max = _blocks_max(end)
     while position < end:
-        if end - position >= 16 and bytes(view[position : position + 8]) == _XERIAL_MAGIC:
+        if end - position >= 16 and view[position : position + 8] == _XERIAL_MAGIC:
             position += 16
             continue
         if end - position < 4:
@@ -224,7 +186,7 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
     return chunks
 
 
-def _snappy_size(chunk: Buffer) -> int:
+def _snappy_size(chunk: memoryview) -> int:
     """Returns a raw block's declared size if it is plausible: a 3-byte copy produces at most 64 bytes."""
     size = shift = 0
     for byte in chunk[:5]:
@@ -270,18 +232,10 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
     return frame
 
 
-def _decompress_lz4_block(data: Buffer, max_bytes: int) -> bytes | None:
-    """The fast path for a frame of one compressed block, as the Java client and librdkafka write it."""
-    lz4, size = _import_lz4(), len(data) - _LZ4_START.size - len(_LZ4_END)
-    if lz4 is None or not 0 < size <= _LZ4_BLOCK_BYTES:
-        return None
-    if _LZ4_START.unpack_from(data) != (_LZ4_HEADER, size) or data[-len(_LZ4_END) :] != _LZ4_END:
-        return None
-    try:
-        output: bytes = lz4.block.decompress(data[_LZ4_START.size : -len(_LZ4_END)], _LZ4_BLOCK_BYTES)
-    except lz4.block.LZ4BlockError:
-        return None
-    return output if len(output) <= max_bytes else None
+def lz4_block_decompressor() -> Callable[[bytes, int], bytes] | None:
+    """Returns the library's function for a single block, which the produce fast path calls from C."""
+    lz4 = _import_lz4()
+    return None if lz4 is None else lz4.block.decompress
 
 
 def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
@@ -465,8 +419,4 @@ _DECOMPRESSORS: Final[dict[int, Callable[[Buffer, int], bytes]]] = {
     CompressionType.SNAPPY: _decompress_snappy,
     CompressionType.LZ4: _decompress_lz4,
     CompressionType.ZSTD: _decompress_zstd,
-}
-_FAST_PATHS: Final[dict[int, Callable[[Buffer, int], bytes | None]]] = {
-    CompressionType.SNAPPY: _decompress_snappy_block,
-    CompressionType.LZ4: _decompress_lz4_block,
 }

@@ -36,6 +36,7 @@ from protocol.messages.header import RequestHeader
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.builder import build_batch
+from protocol.records.compression import decompress, lz4_block_decompressor
 from protocol.records.record import Record, decode_records_pure, encode_record
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
 from protocol.schema import decode_prefix, encode, encoder_of
@@ -120,22 +121,26 @@ def decoded(cls: Any, data: bytes) -> Any:
 
 
 def read_produce(native: Any, data: array[int]) -> None:
-    found = native.read_produce(data, any_crc)
+    found = native.read_produce(data, any_crc, lz4_block_decompressor)
     if found is None:
         return
     request, version = decoded(ProduceRequest, bytes(data))
     asked = [(topic, each) for topic in request.topic_data for each in topic.partition_data]
     assert found[:2] == (request.acks, request.timeout_ms) and len(found[2]) == len(asked)
-    for (name, partition, codec, earliest, _, _, batch), (topic, each) in zip(found[2], asked, strict=True):
+    for (name, partition, codec, decompressed, earliest, _, _, batch), (topic, each) in zip(
+        found[2], asked, strict=True
+    ):
         start, size, count, _, _, _, latest, is_transactional = batch
         assert found[3] == request.transactional_id and is_transactional == (found[3] is not None)
         assert is_transactional == bool(data[start + 22] & 0x10)
         assert (name, partition) == (topic.topic_id if version >= 13 else topic.name, each.index)
         records = bytes(data[start : start + size])
         assert records == bytes(each.records)
-        if not codec:
+        if decompressed >= 0:
+            payload = decompress(codec, records[61:])
+            assert decompressed == (len(payload) if codec else 0)
             base = int.from_bytes(records[27:35], "big", signed=True)
-            assert walk_pure(records[61:], count, base, INT64_MIN, INT64_MAX, False, 9) == (0, 0, latest, None)
+            assert walk_pure(payload, count, base, INT64_MIN, INT64_MAX, False, 9) == (0, 0, latest, None)
             assert earliest >= latest or earliest == INT64_MAX or count > 1
 
 

@@ -25,6 +25,7 @@ from protocol.apis import PRODUCE, response_header_version
 from protocol.errors import ErrorCode
 from protocol.messages.header import ResponseHeader
 from protocol.messages.produce import ProduceResponse
+from protocol.records.compression import lz4_block_decompressor
 from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
 from protocol.schema import decode, decode_prefix
@@ -55,7 +56,7 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
     replicas, clock = node.replicas, node.clock
     if replicas.slow_directories.slow or len(frame) > ON_LOOP_BYTES_MAX:
         return None
-    request = _native.read_produce(frame, crc32c)
+    request = _native.read_produce(frame, crc32c, lz4_block_decompressor)
     if request is None:
         return None
     acks, timeout_ms, batches, transactional_id, response = request
@@ -112,9 +113,9 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
     hosted: Mapping[Any, Replica] = replicas.by_id if context.api_version >= TOPIC_ID_VERSION else replicas.by_name
     found: list[_Append] = []
     latest_topic = settings = None
-    size_max = earliest_min = latest_max = 0
+    size_max = decompressed_max = earliest_min = latest_max = 0
     needs_keys, only_codec = False, None
-    for topic, partition, codec, earliest, lacks_key, response_position, batch in batches:
+    for topic, partition, codec, decompressed, earliest, lacks_key, response_position, batch in batches:
         replica = hosted.get((topic, partition))
         if replica is None:
             return None
@@ -122,7 +123,7 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
             latest_topic, settings = topic, replica.settings
             if settings.is_synced or replica.topic_partition.topic in INTERNAL_TOPICS:
                 return None
-            size_max, earliest_min, latest_max, needs_keys, only_codec = fast_path_limits(
+            size_max, decompressed_max, earliest_min, latest_max, needs_keys, only_codec = fast_path_limits(
                 settings.rules_on_loop, now_ms
             )
         state = replica.state
@@ -132,11 +133,12 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
             or not state.has_enough_in_sync
             or replica.writes is not None
             or size > size_max
+            or decompressed > decompressed_max
             or latest > latest_max
             or earliest < earliest_min
             or (lacks_key and needs_keys)
             or (only_codec is not None and codec != only_codec)
-            or (codec and not has_sound_records(frame[start : start + size], settings.rules_on_loop, now_ms))
+            or (decompressed < 0 and not has_sound_records(frame[start : start + size], settings.rules_on_loop, now_ms))
         ):
             return None
         found.append((replica, response_position, batch))

@@ -16,14 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.errors import DecodeError
-from protocol.records.compression import (
-    _FAST_PATHS,
-    CompressionType,
-    compress,
-    decompress,
-    decompress_any_framing,
-    with_lz4_header_checksum,
-)
+from protocol.records.compression import CompressionType, compress, decompress, with_lz4_header_checksum
 
 GZIP, SNAPPY, LZ4, ZSTD = CompressionType.GZIP, CompressionType.SNAPPY, CompressionType.LZ4, CompressionType.ZSTD
 CODECS = [GZIP, SNAPPY, LZ4, ZSTD]
@@ -63,21 +56,6 @@ def test_cut_data(codec: int) -> None:
             continue
         with pytest.raises(DecodeError):
             decompress(codec, packed[:cut])
-
-
-@pytest.mark.parametrize("codec", [SNAPPY, LZ4])
-def test_the_fast_path_agrees_with_the_general_path(codec: int) -> None:
-    fast_path, draw, accepted = _FAST_PATHS[codec], random.Random(codec), 0
-    for _ in range(3000):
-        packed = bytearray(compress(codec, TEXT[: draw.randrange(1, 600)]))
-        if codec == SNAPPY and draw.random() < 0.5:
-            del packed[:20]  # A raw block.
-        position = draw.randrange(len(packed))
-        packed[position : position + draw.choice((1, 1, 1, 0, 99))] = [draw.choice((0, 1, 0xFF, draw.randrange(256)))]
-        if (found := fast_path(memoryview(packed), 500)) is not None:
-            assert found == decompress_any_framing(codec, packed, 500)
-            accepted += 1
-    assert accepted > 300
 
 
 def test_zstd_works_after_a_failure_and_after_a_large_window() -> None:

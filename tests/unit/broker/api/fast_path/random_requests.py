@@ -69,6 +69,10 @@ class Requests:
             fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
         if self.seldom(0.1, 0.1):
             fields["compression"] = draw.choice((1, 2, 3, 4))
+        if self.seldom(0.1, 0.1):
+            # The noise does not compress, and lz4 would store it as it is.
+            records = [Record(each.offset, each.timestamp, each.key, bytes(size), []) for each in records]
+            fields["compression"] = 3
         batch = bytearray(build_batch(records, **fields))
         if self.seldom(0.03, 0.002):
             batch[draw.randrange(len(batch))] ^= 1 << draw.randrange(8)

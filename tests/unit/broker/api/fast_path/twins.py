@@ -28,7 +28,7 @@ NOW_MS: Final = 1_800_000_000_000
 FOLLOWER: Final = 2
 PARTITIONS: Final = 3
 TOPICS: Final[Mapping[str, Mapping[str, str]]] = {
-    "usual": {},
+    "usual": {"max.decompressed.message.bytes": "4000"},
     "compacted": {"cleanup.policy": "compact"},
     "small": {"segment.bytes": "20000", "max.message.bytes": "6000", "index.interval.bytes": "100"},
     "stamped": {"message.timestamp.type": "LogAppendTime"},
