@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 
 from admin.times import time_text
 from broker.environment.environment import Random
@@ -26,7 +27,7 @@ logger = logging.getLogger(__name__)
 
 def restore_before_start(
     store: ObjectStore,
-    config: NodeConfig,
+    configs: Sequence[NodeConfig],
     files: Files,
     random: Random,
     now_ms: int,
@@ -35,8 +36,8 @@ def restore_before_start(
     map_function: MapFunction = map,
 ) -> bool:
     """Restores a node that is its own quorum and has no data. Returns False if there is no backup, so that it begins a
-    new cluster. Raises RestoreError if it must do neither."""
-    chain = Chain(store)
+    new cluster. Raises RestoreError if it must do neither. `configs` are its and those of --processes."""
+    config, chain = configs[0], Chain(store)
     try:
         latest = chain.latest()
         if latest is None:
@@ -47,13 +48,15 @@ def restore_before_start(
         raise RestoreError(str(error)) from error
     if interrupted is not None:
         if interrupted.plan.mode is not Mode.REPLACE or interrupted.plan.brokers != (config.node_id,):
-            return False  # The start fails, and asks for the interrupted command.
+            raise RestoreError("a restore into its directories is not finished: run the same `barnabas restore` again")
+    elif len(configs) > 1:
+        raise RestoreError(f"only a single node restores itself: run `barnabas restore --processes {len(configs)}`")
     elif len(brokers) > 1 or not config.is_broker:
         raise RestoreError(
             f"it is of a cluster with the brokers {','.join(map(str, brokers))}, and only a single node restores "
-            "itself. Run `barnabas restore` for each node"
+            "itself: run `barnabas restore` for each node"
         )
-    logger.info("the directories are empty, so the backup of %s is restored", time_text(latest.time_ms))
+    logger.info("the node has no data, and its backup ends at %s", time_text(latest.time_ms))
     options = RestoreOptions(brokers=[config.node_id])
     result = restore(
         store,

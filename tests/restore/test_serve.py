@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
 
 import pytest
 
 from tests.support.librdkafka import create_topic, produce, read_all
-from tests.support.node import NodeFailed, running_node
+from tests.support.node import ROOT, NodeFailed, running_node
 
 
 def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_path):
@@ -23,4 +24,10 @@ def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_pat
         shutil.rmtree(node.data)
         with pytest.raises(NodeFailed, match=r"cannot start: .*restore --force.*--fork"):
             node.start()
+        command = [each for each in node.command() if "listeners" not in each] + [
+            "--processes=2",
+            f"--port={node.port}",
+        ]
+        refused = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=120)
+        assert "barnabas restore --processes 2" in refused.stderr
         assert not node.data.exists()

@@ -172,17 +172,19 @@ def test_without_a_clean_stop_it_refuses_and_writes_nothing():
     with pytest.raises(OriginalMayRunError, match=r"restore --force.*--fork"):
         restore_node(backup.store, files)
     with pytest.raises(OriginalMayRunError, match=r"restore --force.*--fork"):
-        restore_before_start(backup.store, node_config(), files, SeededRandom(1), START_MS)
+        restore_before_start(backup.store, [node_config()], files, SeededRandom(1), START_MS)
     assert contents(backup.store) == before
     assert not files.exists(DATA)
 
 
 def test_only_a_single_node_restores_itself():
     def start(store):
-        return restore_before_start(store, node_config(), MemoryFiles(), SeededRandom(1), START_MS)
+        return restore_before_start(store, [node_config()], MemoryFiles(), SeededRandom(1), START_MS)
 
     assert not start(new_store())
     backup = orders(is_clean_stop=True)
+    with pytest.raises(RestoreError, match="barnabas restore --processes 2"):
+        restore_before_start(backup.store, [node_config()] * 2, MemoryFiles(), SeededRandom(1), START_MS)
     assert start(backup.store)
     with pytest.raises(OriginalMayRunError):
         start(backup.store)  # The first one may run now.
