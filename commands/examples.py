@@ -19,12 +19,12 @@ random-uuid
 completion bash
 properties --override num.partitions=6
 format -t "$(barnabas random-uuid)" -c server.properties
-restore s3://backups/kafka --data /var/lib/barnabas
-restore s3://backups/kafka --force -c server.properties
-restore s3://backups/kafka --at 15m --read-only --data copy
-backup status s3://backups/kafka
-backup list s3://backups/kafka --until 15m
-backup verify s3://backups/kafka
+restore file:///mnt/backup --data /var/lib/barnabas
+restore file:///mnt/backup --force -c server.properties
+restore file:///mnt/backup --at 15m --read-only --data copy
+backup status file:///mnt/backup
+backup list file:///mnt/backup --until 15m
+backup verify file:///mnt/backup
 fsck /var/lib/barnabas
 dump-log /var/lib/barnabas/orders-0 --print-data-log
 migrate zookeeper zk1:2181/kafka --config broker-1.properties broker-2.properties broker-3.properties

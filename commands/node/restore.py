@@ -40,7 +40,9 @@ def add(commands: Commands) -> None:
         description=_HELP,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("url", metavar="URL", help="the barnabas.backup.url of the original")
+    parser.add_argument(
+        "url", metavar="URL", help="the barnabas.backup.url of the original, such as s3://bucket/prefix"
+    )
     parser.add_argument("-c", "--config", type=Path, metavar="FILE", help="the node's server.properties")
     parser.add_argument("--data", type=data_directory, metavar="DIR", help="where to restore; the same as log.dirs=DIR")
     parser.add_argument("--override", action="append", default=[], metavar="KEY=VALUE", help="set a key (repeatable)")

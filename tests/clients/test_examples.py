@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +16,7 @@ from tests.support.ports import free_ports
 ELSEWHERE = (
     *(
         "acl",
+        "backup",
         "cluster add-controller",
         "cluster decommission",
         "cluster reassign",
@@ -28,12 +30,13 @@ ELSEWHERE = (
     *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),
 )
-"""These want an authorizer or other nodes, somebody who answers or looks, or a transaction."""
+"""These want an authorizer, a backup or other nodes, somebody who answers or looks, or a transaction."""
 
 
 def test_examples_work_one_after_the_other(tmp_path: Path) -> None:
     lines = [line for line in examples("") if line.split()[0] in COMMANDS and not f"{line}\n".startswith(ELSEWHERE)]
     assert lines[0].startswith("topic create") and len(lines) > 30
+    assert not [line for line in lines if re.search(r"\b(s3|gs|az)://", line)], "it would ask a cloud for credentials"
     (port,) = free_ports(1)
     (tmp_path / "invoice.avsc").write_text('{"type":"record","name":"I","fields":[{"name":"total","type":"int"}]}')
     with running_node(tmp_path / "node", {"gateway.registry.port": str(port)}) as node:
