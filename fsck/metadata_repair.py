@@ -36,6 +36,7 @@ from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
 from protocol.metadata.producer_ids import ProducerIdsRecord
 from protocol.metadata.topics import PartitionRecord, TopicRecord
 from protocol.quorum_state import decode_quorum_state
+from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
@@ -334,10 +335,20 @@ class _Planner:
     def _tiered_topics(self) -> set[str]:
         """Return the topics with a log whose start offset and leader epochs both lie before its first segment."""
         topics = set()
+        has_tiering = any(
+            name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs
+        )
         for path, report in self._reports.items():
             starts, _ = read_offsets(self._files, f"{path}/{LOG_START_OFFSET_CHECKPOINT}")
+            if has_tiering:
+                # A start of 0 gets its first checkpoint only after a local segment is deleted.
+                starts = {**dict.fromkeys(report.logs, 0), **starts}
             for name, start_offset in starts.items():
-                if name in report.logs and start_offset < (remote_end_offset(self._files, f"{path}/{name}") or 0):
+                if (
+                    name in report.logs
+                    and name.topic not in _SETTINGS
+                    and start_offset < (remote_end_offset(self._files, f"{path}/{name}") or 0)
+                ):
                     topics.add(name.topic)
         return topics
 

@@ -68,7 +68,7 @@ class RemoteFetches(Protocol):
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
-        """Drops the result, which a response has taken."""
+        """Records that a response has taken the result, which then no longer counts against the limit."""
         ...
 
 

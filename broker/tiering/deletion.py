@@ -112,14 +112,19 @@ class SegmentDeleter:
         is known to be newer."""
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))
-        if not segments or not await self._context.is_metadata_current():
+        if not segments or not self._is_abandoned(key, replica) or not await self._context.is_metadata_current():
             return []
+        return segments if self._is_abandoned(key, replica) else []
+
+    def _is_abandoned(self, key: PartitionKey, replica: Replica | None) -> bool:
         if self._is_topic_deleted(key):
-            return segments
+            return True
         if replica is None or not replica.state.is_leader or replica.is_stopped:
-            return []
+            return False
         overrides = self._context.image().configs.of_topic(replica.topic_partition.topic)
-        return [] if self._context.layers().topic_values(overrides)["remote.storage.enable"] else segments
+        values = self._context.layers().topic_values(overrides)
+        # Without the confirmation, the topic has lost its settings, for example in a repair of the metadata.
+        return bool(values["remote.log.delete.on.disable"]) and not values["remote.storage.enable"]
 
     @property
     def _failed_copy_delay_ms(self) -> int:

@@ -21,6 +21,8 @@ from protocol.errors import ApiError, ErrorCode
 logger = logging.getLogger(__name__)
 
 RESULT_EXPIRY_S: Final = 5.0
+TAKEN_EXPIRY_S: Final = 1.0
+"""A fetch reads all its partitions again if one has to wait for the disk, so a result must survive its first use."""
 
 _ReadKey = tuple[Replica, int, bool]
 """With the offset, and whether the isolation level is read_committed."""
@@ -43,6 +45,7 @@ class PendingFetches:
         self._context = context
         self._reader = reader
         self._reads: dict[_ReadKey, _Read] = {}
+        self._taken: dict[_ReadKey, _Read] = {}
         self.running = 0
         self.durations = DurationHistogram()
 
@@ -50,28 +53,45 @@ class PendingFetches:
     def max_wait_ms(self) -> int:
         return self._context.config.remote_fetch_max_wait_ms
 
+    @property
+    def _limit(self) -> int:
+        config = self._context.config
+        return config.remote_log_reader_threads + config.remote_log_reader_max_pending_tasks
+
     def poll(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords | None:
         key = replica, offset, is_read_committed
-        read = self._reads.get(key)
+        read = self._reads.get(key) or self._taken.get(key)
         if read is None:
-            config = self._context.config
-            if len(self._reads) < config.remote_log_reader_threads + config.remote_log_reader_max_pending_tasks:
+            if len(self._reads) < self._limit:
                 task = asyncio.get_running_loop().create_task(self._run(key, max_bytes))
                 self._reads[key] = _Read(task, replica.log.truncations)
             return None
         if read.result is not None and read.truncations != replica.log.truncations:
             read.result = ErrorCode.NOT_LEADER_OR_FOLLOWER
         if isinstance(read.result, ErrorCode):
-            self.release(*key)
+            self._drop(key)
             raise ApiError(read.result)
         return read.result
 
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool:
-        read = self._reads.get((replica, offset, is_read_committed))
+        key = replica, offset, is_read_committed
+        read = self._reads.get(key) or self._taken.get(key)
         return read is not None and read.result is not None
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
-        read = self._reads.pop((replica, offset, is_read_committed))
+        key = replica, offset, is_read_committed
+        read = self._reads.get(key)
+        if read is None:
+            return
+        self._drop(key)
+        if isinstance(read.result, RemoteRecords) and read.result.size:
+            if len(self._taken) >= self._limit:
+                self._drop(next(iter(self._taken)))
+            self._taken[key] = read
+            read.expiry = asyncio.get_running_loop().call_later(TAKEN_EXPIRY_S, self._drop, key)
+
+    def _drop(self, key: _ReadKey) -> None:
+        read = self._reads.pop(key, None) or self._taken.pop(key)
         if read.expiry is not None:
             read.expiry.cancel()
 
@@ -91,7 +111,7 @@ class PendingFetches:
             self.running -= 1
         self.durations.add(self._context.clock.monotonic() - started_s)
         read.result = result
-        read.expiry = asyncio.get_running_loop().call_later(RESULT_EXPIRY_S, self.release, *key)
+        read.expiry = asyncio.get_running_loop().call_later(RESULT_EXPIRY_S, self._drop, key)
         self._context.replicas.has_news(replica)
 
     async def close(self) -> None:
@@ -99,5 +119,5 @@ class PendingFetches:
         for read in reads:
             read.task.cancel()
         await asyncio.gather(*(read.task for read in reads), return_exceptions=True)
-        for key in list(self._reads):
-            self.release(*key)
+        for key in [*self._reads, *self._taken]:
+            self._drop(key)

@@ -328,5 +328,6 @@ class _RemoteLeader:
                 if data.error_code:
                     results[by_partition[data.partition_index]] = ErrorCode(data.error_code)
                 elif data.records:
+                    assert isinstance(data.records, bytes | bytearray | memoryview)
                     results[by_partition[data.partition_index]] = data.records
         return results

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from broker.web.metrics.page import ALL_TOPICS, Samples, Slices, add_histogram
@@ -58,7 +57,7 @@ async def tiering_samples(tiering: RemoteLogManager, samples: Samples, slices: S
     _node_samples(tiering, samples)
 
 
-def _leader_gauges(tiering: RemoteLogManager, replica: Replica) -> Mapping[str, int]:
+def _leader_gauges(tiering: RemoteLogManager, replica: Replica) -> dict[str, int]:
     segments = tiering.metadata.state.partition(replica.topic_id, replica.topic_partition.partition)
     lag = tiering.copier.lag(replica)
     return {

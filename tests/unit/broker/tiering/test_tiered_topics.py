@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import functools
+from unittest.mock import patch
 
 import pytest
 
+from config.dynamic import ConfigLayers
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
+from protocol.messages.fetch import FetchRequest
 from protocol.records.batch import iter_batches
 from storage.producer_snapshot import decode_snapshot
 from tests.simulation.object_store import StoreFaults
@@ -92,6 +95,34 @@ async def test_a_fetch_that_would_not_wait_gets_remote_records(cluster):
     await cluster.write_remote(1)
     assert len((await cluster.fetch(0, max_wait_ms=0)).records) == SEGMENT_BYTES
     assert len((await cluster.fetch(1, max_wait_ms=0, min_bytes=0)).records) == 2 * BATCH_BYTES
+
+
+@on_cluster()
+async def test_a_partition_that_waits_for_the_disk_does_not_starve_a_remote_one(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    client = await cluster.connect(cluster.machines[0])
+    await requests.create(client, "local", {})
+    await requests.produce(client, "local", 0, requests.Batch(0, [b"cold"]))
+    local = cluster.machines[0].node.broker.replicas.find("local", 0).log
+    partitions = [FetchRequest.FetchPartition(partition_max_bytes=10_000)]
+    topics = [FetchRequest.FetchTopic(topic=name, partitions=partitions) for name in (TOPIC, "local")]
+    sizes = []
+    for _ in range(2):
+        local.active.close_file()
+        sizes.append(len((await cluster.fetch(0, topics=topics)).records))
+        await asyncio.sleep(0.5)
+    assert sizes == [0, SEGMENT_BYTES]
+
+
+@on_cluster()
+async def test_a_topic_that_lost_its_settings_keeps_its_objects(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    with patch.object(ConfigLayers, "check_topic"):
+        assert await cluster.configure({"remote.storage.enable": "false"}) == ErrorCode.NONE
+    await asyncio.sleep(10)
+    assert cluster.stored_offsets() == [0, 3]
 
 
 @on_cluster()
