@@ -3,7 +3,7 @@
 1. Poll: if no broker reports a change, and the metadata has none, the store gets no request.
 2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
 3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
-4. Each broker uploads what the backup lacks up to its positions.
+4. Each broker uploads the new records up to its positions.
 5. The point is written.
 
 A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If it

@@ -12,6 +12,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from broker.api.api import BACKUP_API
 from broker.api.handlers.context import AnyContext, NodeServices
 from broker.metadata.encoded import EncodedResponse, encode_response
 from protocol import apis
@@ -39,7 +40,9 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
         if meant != found:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     levels, epoch = node.metadata.finalized_features()
-    content = version, node.apis, getattr(node, "telemetry", None) is not None, tuple(levels.items()), epoch
+    is_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
+    served = (*node.apis, BACKUP_API.advertised) if is_backup else node.apis
+    content = version, served, getattr(node, "telemetry", None) is not None, tuple(levels.items()), epoch
     # The throttle time is in the middle of this response, where it cannot be set after encoding.
     return _encoded_response(*content) if context.charges is None else _response(*content)
 
