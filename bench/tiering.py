@@ -30,7 +30,7 @@ import psutil
 from bench.servers import INTERNAL_TOPICS, cpu_clock_s
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
-from protocol.records.batch import iter_batches
+from protocol.records.batch import read_batch
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import decode
@@ -78,8 +78,12 @@ class Connection:
             self.socket.sendall(request)
             found = decode(FetchResponse, FETCH_VERSION, receive(self.socket), 4).responses[0].partitions[0]
             assert not found.error_code, found
-            if batches := list(iter_batches(found.records or b"")):
-                return batches[-1].last_offset + 1
+            records, position, batch = memoryview(found.records or b""), 0, None
+            # The last batch may be cut off.
+            while (following := read_batch(records, position, len(records))) is not None:
+                batch, position = following, position + following.size
+            if batch is not None:
+                return batch.last_offset + 1
         raise TimeoutError(f"no records of {topic} at {offset}")
 
 
