@@ -4,7 +4,7 @@ Each round fills a new topic, and then enables tiering on it. The first rounds w
 
     copy        CPU seconds of the server's processes per GB, until all closed segments are copied
     read        the same for a consumer that reads the remote segments, 1 MiB per fetch
-    cold read   the time to the first records from the middle of a segment that was never read
+    cold read   the time to the first records from a random offset of a segment that was never read
     produce     the 99th percentile of single records with acks=all to another topic, before and during the copy
     memory      the peak resident memory of Barnabas's I/O process
 """
@@ -162,9 +162,12 @@ class Benchmark:
         records = self.fill(topic, COLD_SEGMENTS, COLD_SEGMENT_BYTES)
         self.copy(topic, records)
         self.remove_local(topic, records)
-        for segment in range(COLD_SEGMENTS):
+        rng = random.Random(topic)
+        # Backwards, so that no read finds a segment that the previous one has prefetched.
+        for segment in reversed(range(COLD_SEGMENTS)):
+            offset = int(records * (segment + rng.random()) / COLD_SEGMENTS)
             started = time.perf_counter()
-            self.connection.fetch(topic, records * (2 * segment + 1) // (2 * COLD_SEGMENTS))
+            self.connection.fetch(topic, offset)
             self.samples["cold_read_ms"].append((time.perf_counter() - started) * 1000)
             time.sleep(0.05)
 
@@ -172,7 +175,10 @@ class Benchmark:
         records = self.fill(topic, self.options.segments, self.options.segment_mb << 20)
         time.sleep(1)  # Rolled segments are still being flushed.
         with self.probing("produce_idle_ms"):
-            time.sleep(1)
+            for _ in range(20):
+                # The same polling as during the copy, because it delays the probes too.
+                offset_at(self.server.bootstrap, topic, LATEST_TIERED)
+                time.sleep(0.05)
         self.command(f"topic alter {topic} -c remote.storage.enable=true")
         self.wait_for(topic, LATEST_TIERED, 0)
         with self.probing("produce_copying_ms"):

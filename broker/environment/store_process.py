@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import os
 import socket
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any, Final
 
 from broker.environment.child_priority import lower_priority
@@ -21,12 +23,14 @@ from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 
-NICENESS: Final = 10
+UPLOAD_NICENESS: Final = 10
+"""Uploads yield the CPU to the node. Reads do not, because consumers wait for them."""
+_UPLOAD_LANES: Final = ("copy", "backup")
 _MAX_THREADS_PER_LANE: Final = 64
 
 
 def main() -> int:
-    lower_priority(NICENESS)
+    lower_priority(0)
     channel = ProcessChannel(socket.socket(fileno=0))
     runner = _JobRunner(channel)
     while True:
@@ -44,6 +48,13 @@ def main() -> int:
             runner.start(job_id, lane, location, job, [DiskFile(f"descriptor {each}", each) for each in descriptors])
 
 
+def _lower_thread_priority() -> None:
+    # Only on Linux does a thread have its own nice value.
+    if sys.platform == "linux":
+        with suppress(OSError):
+            os.nice(UPLOAD_NICENESS)
+
+
 class _JobRunner:
     def __init__(self, channel: ProcessChannel) -> None:
         self._channel = channel
@@ -55,7 +66,8 @@ class _JobRunner:
 
     def start(self, job_id: int, lane: str, location: StoreLocation, job: StoreJob[Any], files: list[DiskFile]) -> None:
         if lane not in self._lanes:
-            self._lanes[lane] = ThreadPoolExecutor(_MAX_THREADS_PER_LANE, lane)
+            initializer = _lower_thread_priority if lane in _UPLOAD_LANES else None
+            self._lanes[lane] = ThreadPoolExecutor(_MAX_THREADS_PER_LANE, lane, initializer)
         self._files[job_id] = files
         self._lanes[lane].submit(self._run, job_id, location, job)
 

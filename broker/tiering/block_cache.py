@@ -2,10 +2,15 @@
 
 Each block is a file without a name, on the disk of a log directory. So responses are file ranges for `sendfile`,
 eviction only drops a reference while senders keep theirs, and a crash leaves nothing to clean up.
+
+Most remote data is read once, by a consumer that replays a topic. So a block that a consumer has passed is evicted
+soon, usually before the kernel has written it to the disk. Only a block that is then downloaded again stays for as
+long as it fits (the 2Q policy).
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -22,6 +27,12 @@ from storage.remote.segment_jobs import DownloadRange
 _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The cache takes at most a quarter of the space that the logs leave free."""
+PASSED_BLOCKS: Final = 8
+"""How many passed blocks stay, for consumers close behind."""
+
+
+_BlockKey = tuple[str, int]
+"""The name of the segment, and the number of the block."""
 
 
 class Block(NamedTuple):
@@ -61,6 +72,15 @@ class SegmentBlocks:
             number = position // self.block_bytes
             blocks.prefetch((self.name, number), partial(self._download, number))
 
+    def mark_passed(self, position: int) -> None:
+        """Notes that a consumer no longer needs the blocks that end at or before `position`."""
+        end = -(-position // self.block_bytes) if position == self.size else position // self.block_bytes
+        first = end
+        while first > 0 and self._cache.is_new((self.name, first - 1)):
+            first -= 1
+        for number in range(first, end):
+            self._cache.mark_passed((self.name, number))
+
     async def _download(self, number: int) -> Block:
         position = number * self.block_bytes
         size = min(self.block_bytes, self.size - position)
@@ -85,6 +105,20 @@ class BlockCache:
         self.blocks: DownloadCache[Block] = DownloadCache(
             settings.block_cache, environment.clock, lambda block: block.size, self._dispose
         )
+        self._passed: deque[_BlockKey] = deque()
+        self._ever_passed: OrderedDict[_BlockKey, None] = OrderedDict()
+
+    def is_new(self, key: _BlockKey) -> bool:
+        """Whether the block is cached, and no consumer is known to have passed it."""
+        return key in self.blocks and key not in self._ever_passed
+
+    def mark_passed(self, key: _BlockKey) -> None:
+        self._passed.append(key)
+        if len(self._passed) > PASSED_BLOCKS:
+            self.blocks.evict(self._passed.popleft())
+        self._ever_passed[key] = None
+        if len(self._ever_passed) > self.blocks.limits.max_entries:
+            self._ever_passed.popitem(last=False)
 
     def _dispose(self, blocks: list[Block]) -> None:
         # Closing the last descriptor frees the file's pages, which takes too long for the event loop.

@@ -48,6 +48,9 @@ class DownloadCache(Generic[V]):
     def download_count(self) -> int:
         return len(self._downloads)
 
+    def __contains__(self, key: Hashable) -> bool:
+        return key in self._entries
+
     def cached(self, key: Hashable) -> V | None:
         entry = self._entries.get(key)
         if entry is None:
@@ -83,6 +86,12 @@ class DownloadCache(Generic[V]):
         self.size += self._size_of(value)
         self.trim()
         return value
+
+    def evict(self, key: Hashable) -> None:
+        if key in self._entries:
+            evicted = [self._entries.pop(key)[0]]
+            self.size -= self._size_of(evicted[0])
+            self._dispose(evicted)
 
     def trim(self) -> None:
         """Evicts entries beyond the limits. The newest stays even if it alone is too large, until it is idle."""

@@ -22,7 +22,7 @@ from storage.time_lookup import TimestampAndOffset, first_in_batch
 
 _HEADER: Final = Struct(">qi4xB6xi8xq")
 """Base offset, length, magic, last offset delta and largest timestamp. The last two exist only in format 2."""
-_SEARCH_BYTES: Final = 8192
+_SEARCH_BYTES: Final = 4096
 
 
 class RemoteSlice(NamedTuple):
@@ -60,6 +60,8 @@ class SegmentReader:
         Only the first batch is waited for; the others are included if they are cached. All batches end below
         `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`.
         """
+        # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
+        is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
         first = await self._find(offset)
         if first is None:
             return None
@@ -69,7 +71,10 @@ class SegmentReader:
         limit = self._cached_end(first.end, min(first.position + max_bytes, self._blocks.size))
         end, upper_bound_offset = await self._end_of_batches(first, limit, end_offset)
         ranges = await self._ranges(first.position, end)
-        self._blocks.read_ahead((end - 1) // self._blocks.block_bytes + 1)
+        # The next read starts its search at an index entry, which may lie before `end`.
+        self._blocks.mark_passed(end if end == self._blocks.size else self._index.lookup(first.base_offset))
+        if is_sequential:
+            self._blocks.read_ahead((end - 1) // self._blocks.block_bytes + 1)
         return RemoteSlice(ranges, end - first.position, first.end - first.position, upper_bound_offset)
 
     async def first_at_or_after(

@@ -126,7 +126,7 @@ class RemoteStorageManager:
     async def _reader(self, segment: RemoteSegment) -> SegmentReader:
         index = await self._index(segment, "offset")
         assert isinstance(index.entries, OffsetIndex)
-        blocks = SegmentBlocks(self._blocks, segment_name(segment), index.manifest)
+        blocks = SegmentBlocks(self._blocks, index.name, index.manifest)
         return SegmentReader(blocks, index.entries, self._executor)
 
     async def _index(self, segment: RemoteSegment, index_name: str) -> LoadedIndex:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import itertools
 import os
+import sys
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -189,6 +190,20 @@ class DiskFolderStore(FolderStore):
 
     def __init__(self, files: DiskFiles, location: StoreLocation) -> None:
         super().__init__(files, location)
+
+    def send_range(self, key: str, position: int, size: int, target: File) -> bool:
+        """Copies a range of an object to the start of a file within the kernel, which saves one copy of the bytes.
+
+        Returns False after any failure, because its errno does not tell which file is at fault. `get_range` does.
+        """
+        if sys.platform != "linux":
+            return False
+        try:
+            with open(self._path(key), "rb", buffering=0) as source:
+                os.lseek(target.fileno(), 0, os.SEEK_SET)
+                return os.sendfile(target.fileno(), source.fileno(), position, size) == size
+        except OSError:
+            return False
 
     def _rename_if_absent(self, temporary: str, path: str) -> None:
         try:

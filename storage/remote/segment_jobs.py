@@ -14,6 +14,7 @@ from storage import transaction_index
 from storage.files import File
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError
+from storage.remote.folder_store import DiskFolderStore
 from storage.remote.jobs import read_range
 from storage.remote.manifest import INDEX_NAMES, ByteRange, Encryption, Manifest, decode_manifest, encode_manifest
 from storage.remote.object_store import ObjectStore
@@ -140,6 +141,7 @@ class FetchIndexes:
 
 
 class LoadedIndex(NamedTuple):
+    name: str
     manifest: Manifest
     entries: Index
     size: int
@@ -163,12 +165,12 @@ class LoadIndex:
         stored = store.get_range(key, *place) if place.size else b""
         data = _decrypt_index(stored, manifest, self.key_pairs, self.name)
         try:
-            return LoadedIndex(manifest, self._decode(data, manifest), len(data))
+            return LoadedIndex(self.name, manifest, self._decode(data, manifest), len(data))
         except CorruptIndexError as error:
             damage = f"the {self.index_name} index in {key} is corrupt: {error}"
             if self.index_name == "transaction":
                 raise CorruptObjectError(damage) from None
-            return LoadedIndex(manifest, self._decode(b"", manifest), 0, damage)
+            return LoadedIndex(self.name, manifest, self._decode(b"", manifest), 0, damage)
 
     def _decode(self, data: bytes, manifest: Manifest) -> Index:
         if self.index_name == "offset":
@@ -212,6 +214,9 @@ class DownloadRange:
     def run(self, store: ObjectStore, files: Sequence[File]) -> None:
         [file], key, start = files, self.name + LOG_SUFFIX, self.chunks[0].position
         cipher = _open_cipher(self.encryption, self.key_pairs, self.name)
+        is_plain = cipher is None and not self.is_compressed
+        if is_plain and isinstance(store, DiskFolderStore) and store.send_range(key, start, self.size, file):
+            return
         stored = memoryview(store.get_range(key, start, sum(chunk.size for chunk in self.chunks)))
         written = 0
         for position, size in self.chunks:

@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from broker.environment.environment import Environment, SystemRandom
 from broker.environment.local_store_client import LocalStoreClient
 from broker.environment.store_clients import Lane
-from broker.tiering import storage_manager
+from broker.tiering import storage_manager, store_settings
+from broker.tiering.block_cache import PASSED_BLOCKS
 from broker.tiering.storage_manager import RemoteStorageManager
 from config.properties import load_node_config
 from protocol.errors import ApiError
@@ -243,16 +244,32 @@ async def test_a_consumer_downloads_each_block_once_and_the_cache_stays_bounded(
     source, manager = SourceSegment(), setup.manager()
     await setup.copy(manager, source)
     first = await manager.read(source.segment, START, 1, 1 << 40)
+    assert max(setup.client.downloads) < first.size
+    await manager.read(source.segment, START, 1, 1 << 40)
     await until(lambda: max(setup.client.downloads) >= first.size + 700, "blocks are downloaded ahead")
     assert await read_all(manager, source) == source.data
     assert sorted(setup.client.downloads) == list(range(0, len(source.data), 700))
 
+    assert await read_all(manager, source) == source.data
     blocks = manager._blocks.blocks
     assert 0 < blocks.size <= 11200 < len(source.data)
     setup.clock.now_s += 601
     blocks.trim()
     assert blocks.size == 0
     assert content(first) == source.batches[0][2], "a response that is being sent keeps its evicted block"
+
+
+async def test_data_stays_cached_only_from_its_second_replay_on(setup, monkeypatch):
+    monkeypatch.setattr(store_settings, "_BLOCK_BYTES_MAX", 700)
+    source, manager = SourceSegment(), setup.manager({"fetch.chunk.cache.size": 1 << 20})
+    await setup.copy(manager, source)
+    assert await read_all(manager, source) == source.data
+    assert len(setup.client.downloads) == len(set(setup.client.downloads)) > 2 * PASSED_BLOCKS
+    assert manager._blocks.blocks.size <= 700 * PASSED_BLOCKS
+    assert await read_all(manager, source) == source.data
+    setup.client.downloads.clear()
+    assert await read_all(manager, source) == source.data
+    assert setup.client.downloads == []
 
 
 async def test_a_truncated_segment_gets_no_manifest(setup):

@@ -9,10 +9,20 @@ from dataclasses import replace
 
 import pytest
 
+from storage.files import DiskFiles
 from storage.remote.credentials import AwsKeys, choose_source
-from storage.remote.errors import InvalidLocationError, ObjectExistsError, StoreAccessError, StoreError
+from storage.remote.errors import (
+    CorruptObjectError,
+    InvalidLocationError,
+    ObjectExistsError,
+    ObjectNotFoundError,
+    StoreAccessError,
+    StoreError,
+)
 from storage.remote.location import StoreLocation, parse_url
+from storage.remote.manifest import ByteRange
 from storage.remote.opening import open_store
+from storage.remote.segment_jobs import DownloadRange
 from tests.simulation.loop import VirtualLoop
 from tests.simulation.object_store import SimulatedStore
 from tests.support.memory_files import MemoryFiles
@@ -87,6 +97,21 @@ def test_the_simulated_store_is_a_store():
 def test_a_folder_is_a_store_and_leaves_nothing_behind(tmp_path, prefix):
     check_contract(open_store(StoreLocation("file", str(tmp_path), prefix)))
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_range_is_downloaded_from_a_folder_into_a_file(tmp_path):
+    store, file = open_store(parse_url(tmp_path.as_uri())), DiskFiles().open(str(tmp_path / "block"), create=True)
+    store.put("segment.log", [b"0123456789"])
+
+    def download(name, position):
+        DownloadRange(name, 4, (ByteRange(position, 4),), 4, False, None, ()).run(store, [file])
+        return file.pread(100, 0)
+
+    assert [download("segment", 1), download("segment", 6)] == [b"1234", b"6789"]
+    with pytest.raises(CorruptObjectError):
+        download("segment", 7)
+    with pytest.raises(ObjectNotFoundError):
+        download("missing", 0)
 
 
 def test_a_written_object_survives_a_power_cut():
